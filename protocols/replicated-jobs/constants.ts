@@ -140,3 +140,8 @@ export const Verdict = {
 
 /** The characters of a step's name that a job's record and a child's id show. */
 export const SHOWN_CHARS = 300
+
+/** The own name of a step that runs a model's tool, with the tool's name. */
+export const TOOL_STEP: RegExp = /^tool (.+?) [\da-f]{20}(?:$|[#/])/
+/** The own name of a model call that 0.4.0 has named after its request, with its kind. */
+export const FLAT_MODEL_STEP: RegExp = /^(generate|stream) .+ [\da-f]{20}(?:#\d+)?$/

@@ -486,6 +486,22 @@ export const STEP = b.struct({
   value: VALUE
 })
 
+/** The value of the note with which a call of the AI SDK begins. It has digests, and no text of the request. */
+export interface RequestNote {
+  /** The SDK's function. */
+  readonly kind: string
+  /** The option `name` of `durable()`. */
+  readonly name?: string | undefined
+  /** A digest of the model, the instructions, the tools and the settings. */
+  readonly setup: string
+  /** A digest of the other messages. */
+  readonly question: string
+  /** The lowest hashes of the words in the last message of the user. */
+  readonly words?: readonly number[] | undefined
+  /** The call's path within its caller. */
+  readonly path?: string
+}
+
 /** Each kind uses some of the members. The others are 0, false or empty. */
 export const STEP_DETAILS = b.struct({
   /**

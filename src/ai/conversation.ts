@@ -1,57 +1,159 @@
-import type { StreamTextResult, StreamTextTransform, Tool, ToolSet } from 'ai'
+import type { StreamTextTransform, Tool, ToolSet } from 'ai'
 import { handled } from '../base/deadline.ts'
+import { AI_FACTS, type AiFacts, type StepContext, type UnitHost } from '../messaging/step.ts'
+import { type CallbackHost, Callbacks } from './callbacks.ts'
 import { digest } from './digest.ts'
-import { durableModel, type ModelHost } from './model.ts'
+import { durableModel, type ModelHost, type StepSettings } from './model.ts'
+import type { PartLog } from './part-log.ts'
 import type { Settings } from './sdk-types.ts'
 import { durableTool, type ToolHost } from './tool.ts'
 import type { DurableContext, DurableOptions } from './types.ts'
 
-type CallOptions = Pick<Settings, 'abortSignal' | 'experimental_transform'>
+/** How long a tool waits for a transform that may have dropped its call, and a failed call for its aborted steps. */
+const PATIENCE_MS = 1_000
+
+/** The options of a callback's step. A budget that the last round has used up must not keep its answer from being saved. */
+export const FREE: object = { [AI_FACTS]: { isFree: true } satisfies AiFacts }
 
 /**
- * One call of `generateText()`, `streamText()` or an agent, with all its rounds.
+ * The SDK's side of a unit: it changes the settings of one call, so that its rounds, tools and callbacks are steps.
  *
- * Invariant: if one of its steps fails, the caller gets that error. The SDK would show a tool's error to the model, and
+ * Invariant: if one of those steps fails, the caller gets that error. The SDK would show a tool's error to the model, and
  * would end a stream as if it were complete.
  */
-export class Conversation implements ModelHost, ToolHost {
+export class Conversation implements ModelHost, ToolHost, CallbackHost {
   readonly ctx: DurableContext
   readonly options: DurableOptions
+  readonly unit: UnitHost
+  readonly callbacks: Callbacks = new Callbacks(this)
+  round = 0
+  hasEnded = false
+  /** The `output` that the SDK has been given, and the text of the latest answer for it. */
+  output: Settings['output']
+  outputText: string | undefined
+  readonly #log: PartLog | undefined
+  readonly #stop = new AbortController()
+  /** The rounds and tools that are in progress. */
+  readonly #open = new Set<Promise<unknown>>()
+  readonly #asked = new Set<number>()
   /** The idempotency key of the latest answer's step. */
   #key: string | undefined
-  #rounds = 0
+  #calls = 0
   /** The ids that the SDK has generated in this round. */
   #ids = 0
   /** The SDK's own signal, which includes its timeouts. */
   #signal: AbortSignal | undefined
+  #hasTransforms = false
   #failure: { readonly error: unknown } | undefined
 
-  constructor(ctx: DurableContext, options: DurableOptions) {
+  /** A stream has a `log`. */
+  constructor(ctx: DurableContext, options: DurableOptions, unit: UnitHost, log: PartLog | undefined) {
     this.ctx = ctx
     this.options = options
+    this.unit = unit
+    this.#log = log
+  }
+
+  get isFlat(): boolean {
+    return this.unit.step === undefined
   }
 
   get origin(): string | undefined {
-    return this.#key ?? this.options.name
+    return this.#key ?? (this.isFlat ? this.options.name : '')
+  }
+
+  /** Aborted when the call is stopped or has failed. */
+  get signal(): AbortSignal {
+    return this.#stop.signal
+  }
+
+  stop(reason: unknown): void {
+    if (this.signal.aborted) return
+    this.#log?.hold()
+    this.#stop.abort(reason)
   }
 
   calling(signal: AbortSignal | undefined): number {
     this.#signal = signal
     this.#ids = 0
-    return this.#rounds++
+    return this.#calls++
   }
 
-  answered(key: string): void {
+  asking(): void {
+    this.#asked.add(this.round)
+  }
+
+  isAsked(round: number): boolean {
+    return this.#asked.has(round)
+  }
+
+  answered(key: string, outputText: string | undefined): void {
     this.#key = key
+    this.outputText = outputText
   }
 
   fail(error: unknown): void {
-    this.#failure ??= { error }
+    // The stop has a cause of its own, and a callback that fails after it must not be hidden.
+    if (!this.signal.aborted || error !== this.signal.reason) this.#failure ??= { error }
   }
 
   throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure.error
   }
+
+  // ---- steps -------------------------------------------------------------------------------------------------------
+
+  step<T>(name: string, work: (context: Required<StepContext>) => T, options: object = FREE): Promise<unknown> {
+    const begin = (): Promise<unknown> => this.ctx.step(name, work, options)
+    // A stream may call back in the asynchronous context of any of its ends.
+    return this.unit.step?.run(begin) ?? begin()
+  }
+
+  async paidStep<T>(
+    name: string,
+    work: (context: Required<StepContext>) => T,
+    settings: StepSettings
+  ): Promise<Awaited<T>> {
+    const { uses, ...facts } = settings
+    // Without a reader the SDK would not get this far.
+    if (this.#key !== undefined && this.#log?.isAbandoned)
+      this.stop(new DOMException('The stream was cancelled.', 'AbortError'))
+    this.throwIfFailed()
+    this.signal.throwIfAborted()
+    const call = this.step(name, work, { uses, [AI_FACTS]: { ...facts, stop: this.signal } satisfies AiFacts })
+    this.#open.add(call)
+    try {
+      return (await call) as Awaited<T>
+    } finally {
+      this.#open.delete(call)
+    }
+  }
+
+  /**
+   * A tool waits until the transforms have passed its call on. A replay suppresses the handler's progress up to its wait,
+   * so what a slow transform still held would be lost or repeated.
+   */
+  whenShown(toolCallId: string): Promise<void> | undefined {
+    const log = this.#log
+    if (log === undefined || !this.#hasTransforms || this.#key === undefined) return undefined
+    const isShown = (): boolean => {
+      const last = log.parts.findLast(
+        (part) => part.type === 'finish-step' || (part.type === 'tool-call' && part.toolCallId === toolCallId)
+      )
+      return last?.type === 'tool-call'
+    }
+    return (async () => {
+      while (!isShown() && !this.signal.aborted && (await isInTime(log.changed())));
+    })()
+  }
+
+  /** Ends the steps that are left. Their errors are stored before that of the unit, whose retry then runs them again. */
+  async end(error: unknown): Promise<void> {
+    this.#stop.abort(error)
+    if (this.#open.size > 0) await isInTime(Promise.allSettled(this.#open))
+  }
+
+  // ---- settings ----------------------------------------------------------------------------------------------------
 
   /** Makes the model and the tools durable. The model is wrapped last, because `prepareStep` may choose another one. */
   settings<Given extends object>(given: Given): Given {
@@ -61,57 +163,58 @@ export class Conversation implements ModelHost, ToolHost {
       maxRetries: maxRetries ?? 0,
       prepareStep: async (round) => {
         this.throwIfFailed()
+        this.round = round.stepNumber
         const prepared = await prepareStep?.(round)
         return { ...prepared, model: durableModel(prepared?.model ?? round.model, output, this) }
       },
       // A handler may wait for a notification that is named after the id of an approval.
       _internal: { generateId: () => `aitxt-${digest(this.#key, this.#ids++)}`, ..._internal }
     }
+    // No request is sent, and the link of a file may have expired.
+    if (this.#onlySeeksUndo)
+      own.experimental_download = async (files) => files.map(() => ({ data: new Uint8Array(), mediaType: undefined }))
     if (tools)
       own.tools = Object.fromEntries(
-        Object.entries(tools).map(([name, tool]) => [name, durableTool(name, tool as Tool, this)])
+        Object.entries(tools).map(([name, tool]) => [name, this.#tool(name, tool as Tool)])
       )
-    return { ...given, ...own }
+    this.output = output
+    return { ...given, ...this.callbacks.of(given), ...own }
   }
 
-  /** Like a step, it causes no unhandled rejection, which would end the worker if a handler forgot an `await`. */
-  generate<Given extends object, Result>(given: Given, call: (given: Given) => Promise<Result>): Promise<Result> {
-    const run = async (): Promise<Result> => call(this.#withoutOwnSignal(given))
-    return handled(run().finally(() => this.throwIfFailed()))
+  /** The options that an agent takes with each call. */
+  callOptions<Given extends object>(given: Given): Given {
+    const own: Partial<Settings> = { abortSignal: this.signal }
+    const transforms = this.#onlySeeksUndo ? [] : [(given as Settings).experimental_transform ?? []].flat()
+    this.#hasTransforms = transforms.length > 0
+    // The guard comes first, so that no other transform can drop an error.
+    if (this.#log !== undefined) own.experimental_transform = [this.#guard, ...transforms]
+    return { ...given, ...this.callbacks.of(given), ...own }
   }
 
-  /** Adds the transform that makes a stream throw. It comes first, so that no other one can drop an error. */
-  streamOptions<Given extends object>(given: Given): Given {
-    const guard: StreamTextTransform<ToolSet> = () =>
-      new TransformStream({
-        transform: (part, controller) => {
-          if (part.type === 'error') throw part.error
-          if (part.type === 'abort') throw this.#signal?.reason ?? new DOMException(part.reason, 'AbortError')
-          if (part.type === 'finish-step') this.throwIfFailed()
-          controller.enqueue(part)
-        }
-      })
-    const transforms = [guard, (given as CallOptions).experimental_transform ?? []].flat()
-    return { ...this.#withoutOwnSignal(given), experimental_transform: transforms }
+  get #onlySeeksUndo(): boolean {
+    return this.unit.isOnlyReplayed && !this.isFlat
   }
 
-  /** The steps follow `ctx.signal` anyway. Given to the SDK, it would show a handover to the handler. */
-  #withoutOwnSignal<Given extends object>(given: Given): Given {
-    return (given as CallOptions).abortSignal === this.ctx.signal ? { ...given, abortSignal: undefined } : given
+  #tool(name: string, tool: Tool): Tool {
+    return durableTool(name, tool, this, this.callbacks.ofTool(tool, this.#log !== undefined))
   }
+
+  readonly #guard: StreamTextTransform<ToolSet> = () =>
+    new TransformStream({
+      transform: (part, controller) => {
+        if (part.type === 'error') throw part.error
+        if (part.type === 'abort' && !this.signal.aborted)
+          throw this.#signal?.reason ?? new DOMException(part.reason, 'AbortError')
+        if (part.type === 'finish-step') this.throwIfFailed()
+        controller.enqueue(part)
+      }
+    })
 }
 
-/** Makes `consumeStream()` reject with the stream's error, unless it is given an `onError`. No promise is unhandled. */
-export function withThrowingConsumer<Result extends Pick<StreamTextResult<ToolSet, never, never>, 'consumeStream'>>(
-  result: Result
-): Result {
-  const consume = result.consumeStream.bind(result)
-  // The result's getters call it too, and do not await it.
-  result.consumeStream = (options) =>
-    handled(new Promise((resolve, reject) => consume({ onError: options?.onError ?? reject }).then(resolve, reject)))
-  for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(result)))) {
-    const quietly = (value: unknown): unknown => (value instanceof Promise ? handled(value) : value)
-    if (get !== undefined) Object.defineProperty(result, key, { get: () => quietly(get.call(result)) })
-  }
-  return result
+/** Resolves with whether the promise has settled within `PATIENCE_MS`. */
+function isInTime(promise: Promise<unknown>): Promise<boolean> {
+  const { promise: verdict, resolve } = Promise.withResolvers<boolean>()
+  const timer = setTimeout(resolve, PATIENCE_MS, false)
+  void handled(promise.finally(() => resolve(true)))
+  return verdict.finally(() => clearTimeout(timer))
 }

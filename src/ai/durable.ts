@@ -2,9 +2,10 @@ import * as sdk from 'ai'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { amountsOf } from '../messaging/options/terms.ts'
-import { Conversation, withThrowingConsumer } from './conversation.ts'
+import type { Conversation } from './conversation.ts'
 import type { Settings } from './sdk-types.ts'
 import type { Durable, DurableContext, DurableOptions } from './types.ts'
+import { Unit } from './unit.ts'
 
 type ToolLoopAgent = sdk.ToolLoopAgent
 const { generateText, streamText, ToolLoopAgent } = sdk
@@ -13,8 +14,8 @@ const { generateText, streamText, ToolLoopAgent } = sdk
 const QUIET = { onError: (): void => {} }
 
 /**
- * Returns the AI SDK's functions for one run of a handler. In a replicated job, each model call and each tool call is a
- * step, and streamed text is the job's progress. Throws `ERR_CONFIG`.
+ * Returns the AI SDK's functions for one run of a handler. In a replicated job, each of their calls is a step, with a
+ * nested step for each round and each tool call. Streamed text is the job's progress. Throws `ERR_CONFIG`.
  *
  * @example
  * const { text } = await durable(ctx).generateText({ model, tools, prompt, stopWhen: isStepCount(20) })
@@ -25,15 +26,11 @@ export function durable(ctx: DurableContext, options: DurableOptions = {}): Dura
     throw new MeshError('ERR_UNSUPPORTED', 'phoenix-mesh/ai needs version 7 of the package "ai". Run npm install ai@7.')
   if (typeof ctx?.step !== 'function') throw invalidOption('ctx', 'the second argument of a handler')
   checkOptions(options)
-  const begin = (): Conversation => new Conversation(ctx, options)
-  const generate = (given: Parameters<typeof generateText>[0]) => {
-    const conversation = begin()
-    return conversation.generate(given, (call) => generateText(conversation.settings(call)))
-  }
-  const stream = (given: Settings) => {
-    const conversation = begin()
-    return withThrowingConsumer(streamText(conversation.streamOptions(conversation.settings({ ...QUIET, ...given }))))
-  }
+  const begin = (given: object): Unit => new Unit(ctx, options, given as Settings)
+  const generate = (given: Parameters<typeof generateText>[0]) =>
+    begin(given).generate((call) => generateText(call.settings(call.callOptions(given))) as never)
+  const stream = (given: Settings) =>
+    begin(given).stream((call) => streamText({ ...QUIET, ...call.settings(call.callOptions(given)) }) as never)
   return {
     generateText: generate as Durable['generateText'],
     streamText: stream as Durable['streamText'],
@@ -44,7 +41,7 @@ export function durable(ctx: DurableContext, options: DurableOptions = {}): Dura
 /** Each call gets its own copy of the agent. Its settings become durable after its `prepareCall` has changed them. */
 function durableAgent(
   agent: ToolLoopAgent,
-  begin: () => Conversation
+  begin: (given: object) => Unit
 ): Pick<ToolLoopAgent, 'version' | 'id' | 'tools' | 'generate' | 'stream'> {
   const { generate, stream } = ToolLoopAgent.prototype
   if (agent?.generate !== generate || agent.stream !== stream)
@@ -54,20 +51,19 @@ function durableAgent(
     new ToolLoopAgent({
       ...QUIET,
       ...settings,
+      ...conversation.callbacks.of(settings),
       prepareCall: async (call) => conversation.settings((await settings.prepareCall?.(call)) ?? call)
     })
   return {
     version,
     id,
     tools,
-    generate(given) {
-      const conversation = begin()
-      return conversation.generate(given, (call) => copy(conversation).generate(call))
-    },
-    async stream(given) {
-      const conversation = begin()
-      return withThrowingConsumer(await copy(conversation).stream(conversation.streamOptions(given)))
-    }
+    generate: (given) =>
+      begin({ ...settings, ...given }).generate(
+        (call) => copy(call).generate(call.callOptions(given)) as never
+      ) as never,
+    stream: async (given) =>
+      begin({ ...settings, ...given }).stream((call) => copy(call).stream(call.callOptions(given)) as never) as never
   }
 }
 

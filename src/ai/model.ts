@@ -1,10 +1,11 @@
 /** Runs each call of a model as a step. */
 
-import { gateway, type LanguageModel, wrapLanguageModel } from 'ai'
+import * as sdk from 'ai'
 import { statusOf } from '../../protocols/error-fields.ts'
 import { propertyOf } from '../../protocols/errors.ts'
 import { transientOf } from '../delivery/transient-error.ts'
-import { MODEL_CALL, type StepContext } from '../messaging/step.ts'
+import type { AiFacts, StepContext, StepOptions } from '../messaging/step.ts'
+import { splitParts } from './deltas.ts'
 import { digest } from './digest.ts'
 import { ModelMeter, usageOf } from './model-meter.ts'
 import { cutOff, Recording } from './recording.ts'
@@ -13,22 +14,34 @@ import type { Answer, Model, ModelParams, Settings, StreamPart } from './sdk-typ
 import { TokenProgress } from './token-progress.ts'
 import type { DurableContext, DurableOptions, ModelDelta, ModelRequest } from './types.ts'
 
-export interface ModelHost {
+export type StepSettings = AiFacts & Pick<StepOptions, 'uses'>
+
+export interface PaidSteps {
+  /** A step for a round or a tool, which ends when the call is stopped. */
+  paidStep<T>(name: string, work: (context: Required<StepContext>) => T, settings: StepSettings): Promise<Awaited<T>>
+}
+
+export interface ModelHost extends PaidSteps {
   readonly ctx: DurableContext
   readonly options: DurableOptions
+  /** The call has no unit, so its rounds have the names that 0.4.0 gave them. */
+  readonly isFlat: boolean
+  readonly round: number
   /** A model call begins. Returns its number within the conversation, from 0. */
   calling(signal: AbortSignal | undefined): number
   /** The SDK is about to get the answer of the step with this idempotency key. */
-  answered(key: string): void
+  answered(key: string, outputText: string | undefined): void
+  /** The current round has no stored answer. */
+  asking(): void
 }
 
 type ResponseHeaders = Record<string, string> | undefined
 
 /** Like the SDK, it takes a string for a model of the default provider. `output` validates the final answer. */
-export function durableModel(given: LanguageModel, output: Settings['output'], host: ModelHost): Model {
+export function durableModel(given: sdk.LanguageModel, output: Settings['output'], host: ModelHost): Model {
   const resolved =
-    typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(given) : given
-  return wrapLanguageModel({
+    typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? sdk.gateway).languageModel(given) : given
+  return sdk.wrapLanguageModel({
     model: resolved,
     middleware: {
       wrapGenerate: ({ model, params }) => new ModelCall(model, params, output, host).generate(),
@@ -95,7 +108,7 @@ class ModelCall {
           return { headers, parts: await this.#record(stream, recording, pass, context) }
         })
         responded.resolve(stored.headers)
-        for (const part of stored.parts.slice(recording.passed)) pass(withUrl(part))
+        for (const part of splitParts(stored.parts.slice(recording.passed))) pass(withUrl(part))
       } catch (error) {
         responded.resolve(undefined)
         emit({ type: 'error', error })
@@ -147,27 +160,36 @@ class ModelCall {
     kind: 'generate' | 'stream',
     call: (params: ModelParams, context: Required<StepContext>) => Promise<T>
   ): Promise<T> {
-    const { ctx, options } = this.#host
-    const { provider, modelId } = this.#request
-    const { abortSignal: given, headers: _, ...request } = this.#params
-    const name = `${kind} ${options.name ?? `${modelId} ${digest(provider, modelId, request)}`}`
+    const host = this.#host
+    const { abortSignal: given } = this.#params
     const work = async (context: Required<StepContext>) => {
       const abortSignal = given === undefined ? context.signal : AbortSignal.any([context.signal, given])
       try {
         if (abortSignal.aborted) this.#meter.reportNothing(context)
         abortSignal.throwIfAborted()
+        host.asking()
         return { key: context.idempotencyKey, answer: await call({ ...this.#params, abortSignal }, context) }
       } catch (error) {
         throw abortSignal.aborted ? abortSignal.reason : error
       }
     }
-    const stepOptions = { uses: this.#meter.uses, [MODEL_CALL]: this.#meter }
-    const { key, answer } = (await ctx.step(name, work, stepOptions)) as Awaited<ReturnType<typeof work>>
-    this.#host.answered(key)
+    const { name, ...facts } = host.isFlat ? this.#flatStep(kind) : { name: `round ${host.round + 1}` }
+    const { key, answer } = await host.paidStep(name, work, { ...facts, uses: this.#meter.uses, model: this.#meter })
+    host.answered(key, (answer as Partial<Answer>).structuredOutputText)
     return answer
   }
 
-  /** Reports the usage. Throws if the answer has failed, or is the last one and does not fit `output`. */
+  #flatStep(kind: string): { name: string } & AiFacts {
+    const { name } = this.#host.options
+    if (name !== undefined) return { name: `${kind} ${name}` }
+    const { provider, modelId } = this.#request
+    const { abortSignal: _, headers: __, ...request } = this.#params
+    const question = digest(provider, modelId, request)
+    const describe = () => ({ kind, setup: '', question })
+    return { name: `${kind} ${modelId} ${question}`, request: { tools: [], describe } }
+  }
+
+  /** Reports the usage. Throws if the answer has failed, or fits neither `toolChoice` nor, as the last one, `output`. */
   async #accept(
     { finishReason: { unified: finishReason, raw }, usage: counts }: Pick<Answer, 'finishReason' | 'usage'>,
     parts: readonly (StreamPart | Answer['content'][number])[],
@@ -180,9 +202,30 @@ class ModelCall {
     if (finishReason === 'interrupted') throw cutOff()
     if (finishReason === 'error')
       throw new Error(`Model "${this.#request.modelId}" ended its answer with an error (${raw ?? 'no reason'}).`)
+    this.#checkToolChoice(parts, finishReason)
     const answered = new Set(parts.map((part) => part.type === 'tool-result' && part.toolCallId))
     const goesOn = parts.some((part) => part.type === 'tool-call' && !answered.has(part.toolCallId))
     if (!goesOn) await this.#output?.parseCompleteOutput({ text }, { response, usage, finishReason })
+  }
+
+  /** The SDK checks this only behind the step. Its first releases do not export the error. */
+  #checkToolChoice(parts: readonly (StreamPart | Answer['content'][number])[], finishReason: string): void {
+    const { toolChoice } = this.#params
+    const Violation = Reflect.get(sdk, 'ToolChoiceViolationError') as (new (fields: object) => Error) | undefined
+    const calls = parts.filter((part) => part.type === 'tool-call')
+    if (toolChoice === undefined || toolChoice.type === 'auto' || Violation === undefined) return
+    // The SDK may repair a call of an unknown tool.
+    const mayFit = ({ toolName }: { toolName: string }): boolean =>
+      toolChoice.type !== 'tool' ||
+      toolName === toolChoice.toolName ||
+      !this.#params.tools?.some(({ name }) => name === toolName)
+    if (toolChoice.type === 'none' ? calls.length === 0 : calls.some(mayFit)) return
+    const { provider, modelId } = this.#request
+    const texts = parts.flatMap((part) =>
+      part.type === 'text' ? part.text : part.type === 'text-delta' ? part.delta : []
+    )
+    const content = [...texts.map((text) => ({ type: 'text', text })), ...calls]
+    throw new Violation({ toolChoice, finishReason, provider, modelId, content })
   }
 
   /** The SDK would generate other values for the missing fields in each attempt. */

@@ -3,6 +3,7 @@
 import { AISDKError } from 'ai'
 import { fieldAt } from '../../protocols/error-fields.ts'
 import { propertyOf } from '../../protocols/errors.ts'
+import { appendPart } from './deltas.ts'
 import type { StreamPart } from './sdk-types.ts'
 
 type Finish = Extract<StreamPart, { type: 'finish' }>
@@ -34,10 +35,7 @@ export class Recording {
     if (part.type === 'finish') this.#finish = part
     if (part.type === 'finish') return false
     const isLive = this.passed === this.parts.length && (part.type !== 'tool-call' || part.providerExecuted === true)
-    const last = this.parts.at(-1)
-    if (isPlainDelta(last) && isPlainDelta(part) && last.type === part.type && last.id === part.id)
-      this.parts[this.parts.length - 1] = { ...last, delta: last.delta + part.delta }
-    else if (part.type !== 'ping') this.parts.push(part)
+    if (part.type !== 'ping') appendPart(this.parts, part)
     if (isLive) this.passed = this.parts.length
     this.hasOutput ||= isLive && !['stream-start', 'response-metadata', 'ping', 'raw'].includes(part.type)
     return isLive
@@ -64,10 +62,6 @@ export class Recording {
 /** It is transient, like a broken connection. */
 export function cutOff(): Error {
   return streamError("The model's response ended before its answer was complete.", { retryable: true })
-}
-
-function isPlainDelta(part: StreamPart | undefined): part is Extract<StreamPart, { delta: string }> {
-  return part !== undefined && 'delta' in part && part.providerMetadata === undefined
 }
 
 /**

@@ -2,22 +2,24 @@
 
 import type { Tool, ToolExecutionOptions } from 'ai'
 import { propertyOf, toRemoteShape } from '../../protocols/errors.ts'
+import { MAX_STEP_BYTES } from '../../protocols/replicated-jobs/constants.ts'
 import type { Value } from '../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { transientOf } from '../delivery/transient-error.ts'
 import { decodeStepError, encodeStepError } from '../jobs/worker/step-error.ts'
+import { encodeStepValue } from '../jobs/worker/step-value.ts'
 import type { StepContext } from '../messaging/step.ts'
 import { digest } from './digest.ts'
+import type { PaidSteps } from './model.ts'
 import { relay } from './relay.ts'
-import type { DurableContext } from './types.ts'
 
-export interface ToolHost {
-  readonly ctx: DurableContext
-  /** Identifies the answer that has asked for the tool. Undefined for an approved call of an earlier conversation. */
+export interface ToolHost extends PaidSteps {
+  /** Identifies the answer that has asked for the tool. Without a unit, an approved call of an earlier answer has none. */
   readonly origin: string | undefined
   /** The step has failed with an error that the model must not see. */
   fail(error: unknown): void
-  throwIfFailed(): void
+  /** Undefined if the tool may begin now. */
+  whenShown(toolCallId: string): Promise<void> | undefined
 }
 
 type ToolOptions = ToolExecutionOptions<unknown>
@@ -42,8 +44,10 @@ export function stepOf(options: { readonly toolCallId: string }): Required<StepC
   throw invalidOption('options', 'the second argument of the execute function of a tool that durable() runs')
 }
 
-export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
-  if (typeof tool?.execute !== 'function') return tool
+/** `callbacks` replace those of the tool. */
+export function durableTool(name: string, tool: Tool, host: ToolHost, callbacks: object): Tool {
+  if (typeof tool?.execute !== 'function')
+    return Object.keys(callbacks).length === 0 ? tool : withMembers(tool, callbacks)
 
   const attempt = async (input: unknown, options: ToolOptions, emit?: (output: unknown) => void): Promise<Outcome> => {
     try {
@@ -63,7 +67,7 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
   }
 
   const call = async (input: unknown, given: ToolOptions, emit?: (output: unknown) => void): Promise<unknown> => {
-    host.throwIfFailed()
+    await host.whenShown(given.toolCallId)
     const work = (context: Required<StepContext>): Promise<Outcome> => {
       const { signal } = context
       const options = {
@@ -77,7 +81,7 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
     try {
       // The schema may have computed parts of the input, such as a default, so the input is no part of the name.
       const id = digest(host.origin ?? given.messages, given.toolCallId)
-      outcome = (await host.ctx.step(`tool ${name} ${id}`, work)) as Outcome
+      outcome = await host.paidStep(`tool ${name} ${id}`, work, { endsAtUndo: true })
     } catch (error) {
       host.fail(error)
       throw error
@@ -91,19 +95,42 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
     Reflect.get(tool.execute, Symbol.toStringTag) === 'AsyncGeneratorFunction'
       ? (input: unknown, options: ToolOptions) => relay(async (emit) => emit(await call(input, options, emit)))
       : (input: unknown, options: ToolOptions) => call(input, options)
-  // The SDK marks some tools with properties that are not enumerable.
-  const properties = { ...Object.getOwnPropertyDescriptors(tool), ...Object.getOwnPropertyDescriptors({ execute }) }
-  return Object.create(tool, properties)
+  return withMembers(tool, { ...callbacks, execute })
+}
+
+/** The SDK marks some tools with properties that are not enumerable. */
+function withMembers(tool: Tool, members: object): Tool {
+  return Object.create(tool, {
+    ...Object.getOwnPropertyDescriptors(tool),
+    ...Object.getOwnPropertyDescriptors(members)
+  })
 }
 
 /** Leaves out what the SDK's JSON would not show to the model. A step would store getters, and refuse functions. */
 function ownFieldsOf(value: unknown, outer: readonly unknown[] = []): unknown {
   if (outer.includes(value)) return value
   const inner = (field: unknown): unknown => ownFieldsOf(field, [...outer, value])
+  if (isCode(value)) return null
+  if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(inner)
-  if (Object.prototype.toString.call(value) !== '[object Object]' || 'toJSON' in (value as object)) return value
-  const fields = Object.entries(value as object).filter(([, field]) => typeof field !== 'function')
+  if (Object.prototype.toString.call(value) !== '[object Object]' || 'toJSON' in value) return storableFormOf(value)
+  const fields = Object.entries(value).filter(([, field]) => !isCode(field))
   return Object.fromEntries(fields.map(([key, field]) => [key, inner(field)]))
+}
+
+/** What a step cannot store, such as an invalid date, becomes the JSON that the model would get. */
+function storableFormOf(value: object): unknown {
+  if (ArrayBuffer.isView(value)) return value
+  try {
+    encodeStepValue(value, 'result', MAX_STEP_BYTES)
+    return value
+  } catch {
+    return JSON.parse(JSON.stringify(value) ?? 'null')
+  }
+}
+
+function isCode(value: unknown): boolean {
+  return typeof value === 'function' || typeof value === 'symbol'
 }
 
 function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

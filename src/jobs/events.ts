@@ -27,6 +27,8 @@ export type JobEvent =
   | { kind: 'job-error-class-lost'; agent: string; id: string; step: string; className: string }
   /** Raised on the worker when a replay makes another call, or returns, where the job had made the call `step`. */
   | { kind: 'job-replay-changed'; agent: string; id: string; step: string }
+  /** Raised on the worker when a model call keeps the stored answer of `step`, although its request has changed. */
+  | { kind: 'job-request-changed'; agent: string; id: string; step: string }
   /** Raised on the worker when a replay goes on although a plain timer may have beaten the stored outcome of `step`. */
   | { kind: 'job-replay-slow'; agent: string; id: string; step: string }
   /** Raised on the worker when a replay goes on without the stored call `step`, which it has waited for. */

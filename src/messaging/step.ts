@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError, propertyOf, type RetryOptions } from '../../protocols/errors.ts'
 import { SHOWN_CHARS } from '../../protocols/replicated-jobs/constants.ts'
 import type { Amounts, Guess } from '../../protocols/replicated-jobs/limits.ts'
-import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
+import type { Parent, RequestNote } from '../../protocols/replicated-jobs/messages.ts'
 import type { CallInterest } from './call-interest.ts'
 
 /** The argument of a step's function. */
@@ -50,8 +50,43 @@ export interface StepOptions<Value = never> {
   readonly undo?: ((value: Value, context: Required<StepContext>) => unknown) | undefined
 }
 
-/** The key of a `ModelCallFacts` among the options of a step. `durable()` may come from another copy of this package. */
-export const MODEL_CALL: unique symbol = Symbol.for('phoenix-mesh.model-call')
+/** The key of an `AiFacts` among the options of a step. `durable()` may come from another copy of this package. */
+export const AI_FACTS: unique symbol = Symbol.for('phoenix-mesh.ai-facts')
+
+/** What `durable()` knows about one of its steps. */
+export type AiFacts = Partial<Pick<Step, 'model' | 'request' | 'unit' | 'stop' | 'endsAtUndo' | 'isFree'>>
+
+/** A step with these facts is named after its request, and may take the place of a stored one with another request. */
+export interface RequestFacts {
+  readonly tools: readonly string[]
+  /** Never throws. */
+  describe(): RequestNote
+}
+
+/**
+ * A *unit* is a step around one call of the AI SDK. Its nested steps do all paid work, so its job may move or park at any
+ * time. Its value only copies theirs, and a replay calls its function again if there was no room for that copy.
+ */
+export interface UnitFacts {
+  /** Its caller has stopped it, so a retry keeps its error. */
+  readonly isStopped: boolean
+  /** Its error has gone only to code that may have swallowed it. */
+  readonly isErrorSwallowed: boolean
+  /** Called before anything else. */
+  attach(host: UnitHost): void
+  /** Its output so far, to be stored with its error. */
+  partial(): unknown
+  /** Takes its stored value, or the stored `partial()`, before its promise settles. It must not run the user's code. */
+  preview(stored: unknown): void
+}
+
+export interface UnitHost {
+  /** The unit's step. Undefined in a job that 0.4.0 has begun, where the function runs without one. */
+  readonly step: Pick<Step, 'ownName' | 'run' | 'hasThrown'> | undefined
+  /** The run only seeks the `undo` functions of its job. */
+  readonly isOnlyReplayed: boolean
+  report(error: MeshError): void
+}
 
 export interface ModelCallFacts {
   /** A 429 holds only the calls with the same provider. */
@@ -110,6 +145,14 @@ export class Step {
   failedCalls = 0
   uses: Amounts | undefined
   model: ModelCallFacts | undefined
+  request: RequestFacts | undefined
+  unit: UnitFacts | undefined
+  /** Aborted when the model call around it is stopped. That ends its waits, and no further call begins within it. */
+  stop: AbortSignal | undefined
+  /** Once it is finished, the replay for an undo runs its function only up to its last `undo`. */
+  endsAtUndo = false
+  /** It uses no resource, so neither a quota nor a budget holds it. */
+  isFree = false
   undo: ((value: unknown, context: StepContext) => unknown) | undefined
   /** For an undo: the positions of its step, and of that step's outer steps. */
   undoes: readonly number[] | undefined
@@ -121,6 +164,8 @@ export class Step {
   readonly #series: Series
   readonly #number: number
   #calls: Map<string, Series> | undefined
+  /** For a unit: the errors of the calls within it. */
+  #errors: Set<unknown> | undefined
   /** The series whose `thrown` has got a number from the latest outcome of its nested calls. */
   #justThrown: Series | undefined
 
@@ -166,6 +211,7 @@ export class Step {
     const frame = running !== undefined && running.step.#root === this ? running : undefined
     const outer = frame?.step ?? this
     frame?.expiry?.throwIfAborted()
+    outer.stop?.throwIfAborted()
     if (frame !== undefined && frame.failures !== outer.#failures)
       throw new MeshError('ERR_ABORTED', `This call of step "${outer.name}" has failed, so it cannot begin "${name}".`)
     const series = outer.#calls?.get(name)
@@ -174,6 +220,7 @@ export class Step {
       series?.thrown.pop()
     const step = new Step(outer, name, series)
     step.expiry = frame?.expiry
+    step.stop = outer.stop
     outer.#calls = (outer.#calls ?? new Map()).set(name, step.#series)
     return step
   }
@@ -188,6 +235,7 @@ export class Step {
     try {
       return await call
     } catch (error) {
+      for (let at = this.outer; at !== undefined; at = at.outer) if (at.unit) (at.#errors ??= new Set()).add(error)
       threwAlone = series.open === 1 && series.count === this.#number
       if (threwAlone) series.thrown.push(this.#number)
       throw error
@@ -195,6 +243,11 @@ export class Step {
       series.open--
       this.outer!.#justThrown = threwAlone ? series : undefined
     }
+  }
+
+  /** Whether a call within this unit has thrown the error. */
+  hasThrown(error: unknown): boolean {
+    return this.#errors?.has(error) === true
   }
 
   /** `timeout` is aborted when this call of the function has timed out. */
@@ -310,6 +363,9 @@ export const LOCAL_HANDLER: HandlerAdapter = {
 }
 
 export interface StepRunner {
+  /** See `UnitHost`. */
+  readonly isFlat?: boolean
+  report?(error: MeshError): void
   wait(step: Step, wait: WaitCall): Promise<unknown>
   step(step: Step, work: (context: StepContext) => unknown): Promise<unknown>
   child(step: Step, child: ChildCall): Promise<unknown>

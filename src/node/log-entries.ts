@@ -163,6 +163,11 @@ export function messageOf(event: NodeEvent): string {
         `job-replay-changed: the replay of job ${event.id} of agent "${event.agent}" did not call "${event.step}" where it ` +
         'had before. Its code has changed, or timers or I/O outside steps affect the order or choice of its calls.'
       )
+    case 'job-request-changed':
+      return (
+        `job-request-changed: job ${event.id} of agent "${event.agent}" keeps the stored answer of "${event.step}", although ` +
+        'the request has changed. Expect this after a deployment. Otherwise read the time and other changing data in a step.'
+      )
     case 'job-replay-slow':
       return (
         `job-replay-slow: the replay of job ${event.id} of agent "${event.agent}" got the stored outcome of ` +

@@ -64,8 +64,8 @@ describe('the handlers of docs/ai.md', () => {
     const job = await run(handler('advise', { model: provider.models.chat }))
     assert.equal(await job.result(), 'Sencha.')
     assert.deepEqual(
-      (await job.record()).steps!.map(({ name }) => name),
-      ['today', 'generate advice']
+      (await job.record()).steps!.map(({ name }) => name.replace(/ \w{20}/, '')),
+      ['today', 'generateText advice/round 1', 'generateText advice']
     )
   })
 

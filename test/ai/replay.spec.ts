@@ -99,8 +99,12 @@ describe('a replay of AI SDK calls', () => {
       })
       assert.deepEqual([value, provider.requests.length], ['Found: page ann1', 2])
       assert.deepEqual(
-        steps.map(({ name }) => name.replace(/ \w{20}$/, '')),
-        [`${mode} gpt-4o`, 'tool search', `${mode} claude-sonnet-4-5`]
+        steps.map(({ name }) => name.replaceAll(/ \w{20}/g, '')),
+        ['/round 1', '/tool search', '/round 2', ''].map((name) => `${mode}Text${name}`)
+      )
+      assert.deepEqual(
+        provider.requests.map(({ body }) => JSON.parse(body).model),
+        ['gpt-4o', 'claude-sonnet-4-5']
       )
     })
 
@@ -139,7 +143,7 @@ describe('a replay of AI SDK calls', () => {
         return ctx.attempt === 1 ? ctx.postpone(0) : texts
       })
       assert.deepEqual(await job.result(), ['answer 3', 'answer 4', 'answer 1', 'answer 2'])
-      for (const { bytes } of (await job.record()).steps!) assert(bytes < 2_000, `A step has ${bytes} bytes.`)
+      for (const { bytes } of (await job.record()).steps!) assert(bytes < 4_000, `A step has ${bytes} bytes.`)
     })
 
     it(`has the generated files and the sources: ${mode}`, async () => {
@@ -170,7 +174,7 @@ describe('a replay of AI SDK calls', () => {
     })
   }
 
-  it('asks again if the prompt has the time, and the record names the wasted call', async () => {
+  it('asks again if the request has changed and nothing has followed its answer, and the record names the wasted call', async () => {
     await using provider = await mockProvider(numbered)
     const job = await run(async (_, ctx) => {
       const text = await ask(durable(ctx), 'generate', { model: provider.models.chat, prompt: `${performance.now()}` })
@@ -178,24 +182,24 @@ describe('a replay of AI SDK calls', () => {
     })
     assert.equal(await job.result(), 'answer 2')
     const { steps, unreachedSteps } = await job.record()
-    assert.deepEqual(unreachedSteps, [steps![0]!.name])
+    assert.deepEqual(unreachedSteps, [steps![0]!.name, steps![1]!.name])
   })
 
   it('continues a conversation that has a name after a change of its prompt and model', async () => {
-    await using provider = await mockProvider(researcher(['a'], ['b']))
+    const plan = researcher(['a'], ['b'])
+    await using provider = await mockProvider((request) => (request.number === 2 ? { status: 400 } : plan(request)))
     let searches = 0
     const tools = searchTool((query) => `page ${query}${++searches}`)
     const job = await run(async (_, ctx) => {
       const ai = durable(ctx, { name: 'research' })
       const { chat, messages } = provider.models
       if (ctx.attempt > 1) return await ask(ai, 'stream', { model: messages, tools, instructions: 'Be brief.' })
-      await ask(ai, 'stream', { model: chat, tools, stopWhen: isStepCount(1) })
-      return ctx.postpone(0)
+      return await ask(ai, 'stream', { model: chat, tools, prompt: 'Any other question' })
     })
     assert.equal(await job.result(), 'Found: page a1, page b2')
     assert.deepEqual(
       provider.requests.map(({ body }) => body.includes('Be brief.')),
-      [false, true, true]
+      [false, false, true, true]
     )
   })
 

@@ -32,7 +32,7 @@ describe('durable tools', () => {
     })
 
     it(`cause no unhandled rejection if their conversation is not awaited: ${mode}`, async () => {
-      await using provider = await mockProvider(researcher(['a']))
+      await using provider = await mockProvider(() => ({ status: 400 }))
       let forgotten: Promise<unknown> | undefined
       const job = await run((_, ctx) => {
         const settings = { model: provider.models.chat, prompt: 'tea' }
@@ -41,7 +41,7 @@ describe('durable tools', () => {
         return 'early'
       })
       assert.equal(await job.result(), 'early')
-      await assert.rejects(forgotten!, { code: 'ERR_SETTLED' })
+      await assert.rejects(forgotten!, { statusCode: 400 })
     })
 
     it(`show an ordinary error to the model, and keep it through a retry: ${mode}`, async () => {
@@ -125,7 +125,7 @@ describe('durable tools', () => {
         )
         assert.equal((await job.shown()).join(''), mode === 'stream' ? 'summaryFound: page summary_yes' : '')
         const names = (await job.record()).steps!.map(({ name }) => name)
-        assert.equal(names.filter((name) => new RegExp(`^tool search \\w+/${mode} gpt-4o \\w+$`).test(name)).length, 1)
+        assert.equal(names.filter((name) => new RegExp(`/tool search \\w+/${mode}Text \\w+$`).test(name)).length, 1)
       })
 
     it(`continue the children that the budget has stopped, after a retry with a larger one: ${mode}`, async () => {
@@ -178,13 +178,16 @@ describe('durable tools', () => {
       }
       return await result.text
     })
-    assert.deepEqual([value, outputs], ['Found: page a', ['loading', 'page a', 'page a']])
+    assert.deepEqual([value, outputs], ['Found: page a', ['loading', 'page a', 'loading', 'page a']])
   })
 
   it('fail the job at once with a result that cannot be stored', async () => {
     await using provider = await mockProvider(researcher(['a']))
     let calls = 0
-    const tools = searchTool(() => new Response(String(++calls)))
+    const tools = searchTool(() => {
+      const page = { calls: ++calls, self: {} }
+      return Object.assign(page, { self: page })
+    })
     const job = await run((_, ctx) => ask(durable(ctx), 'stream', { model: provider.models.chat, tools }))
     assert.deepEqual([(await job.failure()).code, calls, provider.requests.length], ['ERR_UNREPRESENTABLE', 1, 1])
   })
@@ -200,6 +203,6 @@ describe('durable tools', () => {
       })
       return staticToolCalls[0]!.input.query
     })
-    assert.deepEqual([value, steps.length], ['a', 1])
+    assert.deepEqual([value, steps.length], ['a', 2])
   })
 })

@@ -16,16 +16,17 @@ import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
 import { amountsOf, usedAmounts } from '../../messaging/options/terms.ts'
 import {
+  AI_FACTS,
+  type AiFacts,
   type ChildCall,
   EXISTING,
   failedAtOf,
-  MODEL_CALL,
-  type ModelCallFacts,
   type NotificationCheck,
   Step,
   type StepContext,
   type StepOptions,
   type StepRunner,
+  type UnitHost,
   type UsedAmounts,
   type WaitCall,
   withFailedAt
@@ -92,11 +93,19 @@ export class Steps {
       if (options !== undefined) checkStepOptions(options)
       return options?.uses === undefined ? undefined : amountsOf('uses', options.uses)
     })
+    const ai = (options as { [AI_FACTS]?: AiFacts } | undefined)?.[AI_FACTS]
+    if (ai?.unit !== undefined && this.#runner.isFlat) {
+      ai.unit.attach(this.#hostOf(undefined))
+      return await (work as () => T)()
+    }
     const step = this.#next(name, facts)
     const timeout = options?.timeout
     step.retries = options?.retries ?? 0
     step.uses = uses?.length ? uses : undefined
-    step.model = (options as { [MODEL_CALL]?: ModelCallFacts } | undefined)?.[MODEL_CALL]
+    if (ai !== undefined) {
+      const stop = ai.stop && step.stop ? AbortSignal.any([ai.stop, step.stop]) : (ai.stop ?? step.stop)
+      Object.assign(step, ai, { stop }).unit?.attach(this.#hostOf(step))
+    }
     step.undo = options?.undo as Step['undo']
     if (isPlainSend(this.#item)) this.#host.stepNotStored(this.#item.message, name)
     // Every runner passes `used`.
@@ -104,6 +113,14 @@ export class Steps {
     const call = (context: StepContext): unknown =>
       timeout === undefined ? step.run(() => fn(context)) : callWithin(step, fn, context, timeout, this.timeouts)
     return (await step.follow(this.#runner.step(step, call))) as Awaited<T>
+  }
+
+  #hostOf(step: Step | undefined): UnitHost {
+    return {
+      step,
+      isOnlyReplayed: this.#item.job?.isOnlyReplayed === true,
+      report: (error) => this.#runner.report?.(error)
+    }
   }
 
   /** Throws `ERR_CONFIG`. */
@@ -217,7 +234,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   // Any other repeat may follow a fallback, which a second run of the failed child would pay for again.
   const failedBy = isReplay(item) ? Number.POSITIVE_INFINITY : undefined
   const contextOf = (step: Step): StepContext => ({
-    signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
+    signal: (step.expiry ?? step.stop) ? AbortSignal.any([signal, step.expiry ?? signal, step.stop ?? signal]) : signal,
     idempotencyKey: keyOf(step.path, origin)
   })
   return {

@@ -20,6 +20,8 @@ export interface SeenCall {
   readonly stage?: string | undefined
   /** It is a sleep, or a wait that has timed out. */
   readonly isTimer?: boolean
+  /** Its caller has stopped it, and may have kept its partial output. */
+  readonly isStopped?: boolean
   /** Identifies a child's agent, type and data. */
   readonly digest?: string | undefined
 }
@@ -60,7 +62,7 @@ export interface RetryPlan {
  * A caller that collects its errors, or that tries one provider after another, looks like the second case. That case
  * therefore lapses once retries stop making progress, and such a job still recovers.
  *
- * What came before a wait is final, unless the caller throws it. So that a handler which polls and sleeps does not
+ * A stopped call and what came before a wait are final, unless the caller throws them. So that a handler which polls and sleeps does not
  * postpone forever, a repeated postponement still runs an error that only timers have followed.
  *
  * After a time limit, exactly the errors that no success has followed run again. Replaying a loop of errors and delays
@@ -74,7 +76,7 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
   const lastEffect = successes.reduce((last, { position, isTimer }) => (isTimer ? last : Math.max(last, position)), 0)
   const firstOpen = isPostponed && isStuck ? Math.min(finalBelow, lastEffect) : finalBelow
   const mayRun = (call: SeenCall): boolean =>
-    thrown.has(call.position) || (call.position >= firstOpen && !isRepeated(call))
+    thrown.has(call.position) || (call.position >= firstOpen && !call.isStopped && !isRepeated(call))
   const errors = calls.filter((call) => call.kind === 'error' && mayRun(call))
   const seenBySuccess = highestSeen(successes)
   // Under a limiter the items of one group follow each other, although none depends on another.
@@ -112,7 +114,7 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
     conflict: later && { step: retried.find(({ position }) => position === first)!.name, later: later.name },
     hidden:
       isStuck && errors.length === 0
-        ? calls.find(({ kind, position }) => kind === 'error' && position >= firstOpen)?.name
+        ? calls.find(({ kind, position, isStopped }) => kind === 'error' && position >= firstOpen && !isStopped)?.name
         : undefined
   }
 }

@@ -54,6 +54,7 @@ const WARNINGS_PER_JOB: readonly RunWarning['kind'][] = [
   'job-child-mismatch',
   'job-error-class-lost',
   'job-replay-changed',
+  'job-request-changed',
   'job-replay-slow',
   'job-replay-stalled'
 ]

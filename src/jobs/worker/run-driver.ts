@@ -108,6 +108,7 @@ class LiveCall extends Call {
   signal: AbortSignal | undefined
   onSignal: (() => void) | undefined
   onExpiry: (() => void) | undefined
+  onStop: (() => void) | undefined
 }
 
 const NOW = Promise.resolve()
@@ -184,8 +185,17 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     )
   }
 
+  get isFlat(): boolean {
+    return this.machine.run.isFlat
+  }
+
+  report(error: MeshError): void {
+    this.#worker.resultDropped(this.#attempt, toRemoteShape(error))
+  }
+
   #call(call: LiveCall): Promise<unknown> {
-    const { expiry } = call.spec
+    const { expiry, stop } = call.spec
+    stop?.addEventListener('abort', (call.onStop = () => this.#acted({ kind: 'stopped', call, error: stop.reason })))
     expiry?.addEventListener(
       'abort',
       (call.onExpiry = () => this.send({ kind: 'expired', call, error: expiry.reason }))
@@ -215,7 +225,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     const { run } = this.machine
     if (run.state === 'ended' || run.state === 'finishing') return run.state === 'finishing'
     const effects = this.send({ kind: 'handler-ended', end, within: Step.current })
-    if (effects.some(({ kind }) => kind === 'refuse' || kind === 'hand-over')) return true
+    if (effects.some(({ kind }) => kind === 'refuse' || kind === 'throw' || kind === 'hand-over')) return true
     if (run.end === undefined) this.#finish = finish
     return run.end === undefined
   }
@@ -376,6 +386,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
         return this.#watch(call)
       case 'abort-signal':
         return call.controller.abort(effect.error)
+      case 'preview':
+        return call.spec.unit!.preview(effect.value)
       case 'settle':
         return this.#settle(call, effect.result)
       case 'claim':
@@ -429,13 +441,9 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'refuse':
         return Step.outside(() => attempt.refuse(effect.error, effect.delay))
       case 'finish-undo':
-        if ('value' in effect.result) return attempt.done()
-        return attempt.refuse(
-          effect.result.error,
-          undefined,
-          true,
-          adviceFor(effect.result.error, attempt.slot?.retries, worker.clock.now())
-        )
+        return 'value' in effect.result ? attempt.done() : this.#throw(effect.result.error)
+      case 'throw':
+        return this.#throw(effect.error)
       case 'ended':
         this.#ended.abort(effect.error)
         attempt.discard()
@@ -451,6 +459,11 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'dropped':
         return worker.resultDropped(attempt, toRemoteShape(effect.error))
     }
+  }
+
+  #throw(error: unknown): void {
+    const attempt = this.#attempt
+    attempt.refuse(error, undefined, true, adviceFor(error, attempt.slot?.retries, this.#worker.clock.now()))
   }
 
   /** The callback must not capture the effect: see "Allocation" in the machine's `README.md`. */
@@ -475,6 +488,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
 
   #settle(call: LiveCall, result: Result | undefined): void {
     call.spec.expiry?.removeEventListener('abort', call.onExpiry!)
+    call.spec.stop?.removeEventListener('abort', call.onStop!)
     this.#unwatch(call, result === undefined)
     if (result === undefined) return
 
@@ -537,7 +551,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       }
       meter.add(amounts)
     }
-    this.unsettled.add(call, call.spec)
+    if (call.spec.unit === undefined) this.unsettled.add(call, call.spec)
     await NOW
     const listeners = this.#listeners()
     if (signal.aborted) meter?.unused()

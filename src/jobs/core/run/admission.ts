@@ -1,7 +1,7 @@
 /** The start of a call: it gets its place in the tree and its key, and is then replayed or run. */
 
 import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
-import { type Call, Scope } from './calls.ts'
+import { type Call, type Result, Scope } from './calls.ts'
 import { Children } from './children.ts'
 import type { Delivery } from './delivery.ts'
 import type { Ending } from './ending.ts'
@@ -9,6 +9,7 @@ import type { Execution } from './execution.ts'
 import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
+import type { Requests } from './requests.ts'
 import { type Run, TIMER_LEAD_MS } from './run.ts'
 import type { SlowReplays } from './slow-replays.ts'
 import type { Turns } from './turns.ts'
@@ -29,6 +30,7 @@ export interface AdmissionParts {
   readonly undo: Undo
   readonly ending: Ending
   readonly slowReplays: SlowReplays
+  readonly requests: Requests
 }
 
 /** A class instead of a literal, to keep it short-lived: see "Allocation" in `README.md`. */
@@ -148,7 +150,24 @@ export class Admission {
 
     call.key = journal.outcomeOf(own) === undefined ? (this.#earlierKey(call) ?? own) : own
     this.#holdRaces(call)
-    if (!this.#parts.slowReplays.delay(call)) this.#identify(call)
+    if (spec.unit !== undefined) call.scope.failedUnit = undefined
+    const swallowed = call.scope.swallowed
+    if (swallowed !== undefined && !journal.isUndo && this.#storedOutcome(call) === undefined)
+      this.#parts.delivery.finish(call, swallowed)
+    else this.match(call, true)
+  }
+
+  /** Unless the call `isPatient`, its time is up. */
+  match(call: Call, isPatient: boolean): void {
+    const run = this.#run
+    const { requests, delivery, slowReplays } = this.#parts
+    const verdict = requests.examine(call, isPatient)
+    if (verdict === 'discarded') run.await(call, 'end')
+    else if (verdict instanceof MeshError) delivery.refuse(call, verdict)
+    else if (verdict === undefined) {
+      if (call.awaits === 'match') run.await(call, 'admission')
+      if (!slowReplays.delay(call)) this.#identify(call)
+    } else if (call.awaits !== 'match') run.await(call, 'match', verdict)
   }
 
   onDelayOver(call: Call): void {
@@ -281,7 +300,12 @@ export class Admission {
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
     const { calls, finality } = this.#run
-    this.#parts.slowReplays.onCallsChanged()
+    const { slowReplays, requests } = this.#parts
+    slowReplays.onCallsChanged()
+    if (requests.hasNews) {
+      requests.hasNews = false
+      for (const call of calls.awaiting('match')) this.match(call, true)
+    }
     if (calls.someAwait('twin'))
       for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
     if (calls.someAwait('path') && finality.doubt === undefined)
@@ -312,14 +336,19 @@ export class Admission {
   #replayForUndo(call: Call, outcome: Entry | undefined): void {
     const { undo, execution } = this.#parts
     const hasNested = undo.reach(call, outcome)
-    if (outcome !== undefined) this.#replay(call, outcome, hasNested)
+    const finished = hasNested ? undefined : undo.finishedAround(call)
+    if (finished !== undefined) {
+      undo.suspend(call, finished)
+      this.onNestedReplayed(finished)
+    } else if (outcome !== undefined) this.#replay(call, outcome, hasNested)
     else if (hasNested) execution.invoke(call)
     else undo.hold(call)
   }
 
   /** The function of an outer step has led the replay to its nested steps. Its result does not count. */
-  onNestedReplayed(call: Call): void {
+  onNestedReplayed(call: Call, result?: Result): void {
     if (!call.isRunning) return
+    call.result = result
     if (call.outcome === undefined) this.#parts.undo.hold(call)
     else {
       if (call.turns.length === 0) this.#parts.delivery.queue(call, call.outcome)
@@ -338,10 +367,20 @@ export class Admission {
     const delay = this.#delayOf(call, outcome)
     if (won.length > 0) run.emit({ kind: 'win-again', call, races: won.map(({ details }) => details.ordinal) })
     call.source = 'stored'
+    if (call.spec.unit !== undefined) this.#preview(call, outcome)
     delivery.queue(call, outcome)
     if (runsFunction || outcome.details.kind === 'reference') execution.invoke(call)
     else if (delay > 0) run.await(call, 'duration', delay)
     else delivery.ready(call)
+  }
+
+  /** The reader of a stream may have made calls while it was open, and the order holds its outcome until they come. */
+  #preview(call: Call, outcome: Entry): void {
+    const { journal, env } = this.#run
+    const { kind, byteTypes } = outcome.details
+    const stored = kind === 'error' ? journal.partialOf(outcome) : kind === 'value' ? outcome : undefined
+    if (stored === undefined || stored.value.data.length === 0) return
+    this.#run.emit({ kind: 'preview', call, value: env.decodeValue(stored.value, byteTypes || undefined) })
   }
 
   /**
@@ -353,7 +392,7 @@ export class Admission {
   #delayOf(call: Call, { details, ms, position }: Entry): number {
     const { scope, beganAt } = call
     const { facts, now } = this.#run
-    if (details.kind !== 'error' || !facts.adapter.isInProcess) return 0
+    if (details.kind !== 'error' || !facts.adapter.isInProcess || call.spec.unit !== undefined) return 0
     const isLater = (other: Call): boolean =>
       other === call || (other.outcome ? other.outcome.position > position : other.awaits === 'event')
     let limit = scope.open.size + scope.waits.size > 1 ? 0 : ERROR_DELAY_MS

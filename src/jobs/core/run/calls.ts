@@ -23,6 +23,8 @@ const STATES = {
   'head-start': 'admitting',
   /** A quicker answer with the leader's time, which fixes its deadline. */
   clock: 'waiting',
+  /** The call that has the request of a stored one, or that confirms a match. */
+  match: 'admitting',
   siblings: 'admitting',
   slot: 'admitting',
   /** The voters' copy of the errors and races that may have led to it. */
@@ -100,6 +102,8 @@ export class Call {
   /** A `void` call's function has seen the end of the attempt. A call has `lost` if its handler succeeded without it. */
   standing: 'counts' | 'void' | 'lost' = 'counts'
   abort: Abort | undefined
+  /** The signal of its model call has aborted its function. */
+  isStopped = false
   /** It is among the active calls of its tree. */
   isCounted = false
 
@@ -194,7 +198,8 @@ export class Call {
   hasOwnWork(now: number): boolean {
     if (this.standing === 'void' || this.outcome !== undefined || this.state === 'waiting') return false
     const ms = this.ownMs + (this.isRunning && !this.isBlocked ? now - this.ownSince : 0)
-    return ms >= OWN_WORK_MS || this.outer?.hasOwnWork(now) === true
+    // A unit pays only through its nested steps.
+    return (ms >= OWN_WORK_MS && this.spec.unit === undefined) || this.outer?.hasOwnWork(now) === true
   }
 
   /**
@@ -258,6 +263,8 @@ export class Scope extends ScopeHistory {
   last: Call | undefined
   /** The call within which the attempt was ended. The retry counts it as open, even if its function has returned since. */
   endedBy: Call | undefined
+  /** The caller's latest unit, if that has failed. */
+  failedUnit: Call | undefined
   /** The last round of its order whose calls were compared with the journal. */
   comparedRound = -1
   /** A caller outside this node has ended before it had its latest outcome. */
@@ -280,6 +287,11 @@ export class Scope extends ScopeHistory {
     const { order, open, waits } = this
     if (order.held === undefined) return undefined
     return order.isOverdue(now) || [...open, ...waits].some((call) => call.isLate(now)) ? order.held.entry : undefined
+  }
+
+  /** The error of a stream that the SDK's helpers have kept from the caller, which must not go on as if it were complete. */
+  get swallowed(): Result | undefined {
+    return this.failedUnit?.spec.unit?.isErrorSwallowed ? this.failedUnit.result : undefined
   }
 
   get oldest(): Call | undefined {

@@ -87,6 +87,7 @@ export class Delivery {
       scope.last = call
       scope.settle(outcome, call, journal.isNew(outcome), error, nested ?? { step: spec.name, child })
     }
+    if (isError && spec.unit !== undefined) scope.failedUnit = call
     if (isError && kind !== 'wait' && spec.interest?.isUnused && run.finishing === undefined)
       this.unusedErrors.set(call, error)
     this.finish(call, result)
@@ -164,6 +165,14 @@ export class Delivery {
     if (!call.isOpen) return
     if (call.abort === undefined) run.emit({ kind: 'abort-signal', call, error: (call.abort = abort).error })
     if (!call.isRunning || run.isOnlyReplayed(call)) this.finish(call, { error: call.abort.error })
+  }
+
+  /** Ends a call that has not begun, or only waits. A running step gets the signal, and its outcome is stored as usual. */
+  stop(call: Call, error: unknown): void {
+    if (!call.isOpen || call.outcome !== undefined || call.abort !== undefined) return
+    call.isStopped = true
+    this.#run.emit({ kind: 'abort-signal', call, error })
+    if (!call.isRunning && call.awaits !== 'move' && call.awaits !== 'end') this.finish(call, { error })
   }
 
   /** Closes the call once its caller may continue. A handler that has succeeded must not go on with a lost call. */

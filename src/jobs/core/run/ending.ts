@@ -6,6 +6,7 @@ import type { Delivery } from './delivery.ts'
 import type { AttemptEnd } from './events.ts'
 import type { LateValues } from './late-values.ts'
 import type { Recorder } from './recorder.ts'
+import type { Requests } from './requests.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
 import type { FailedCall, RetryCause } from './scope-history.ts'
@@ -34,6 +35,7 @@ export class Ending {
   readonly #delivery: Delivery
   readonly #late: LateValues
   readonly #slowReplays: SlowReplays
+  readonly #requests: Requests
   #retry: { readonly scopes: Scope[]; readonly cause: RetryCause } | undefined
 
   constructor(
@@ -42,8 +44,10 @@ export class Ending {
     recorder: Recorder,
     delivery: Delivery,
     late: LateValues,
-    slowReplays: SlowReplays
+    slowReplays: SlowReplays,
+    requests: Requests
   ) {
+    this.#requests = requests
     this.#run = run
     this.#residency = residency
     this.#recorder = recorder
@@ -68,12 +72,14 @@ export class Ending {
     }
     within?.makeVoid()
     const diverged = isCut(end) || run.state === 'moving' ? undefined : this.#divergence(end, within)
+    const swallowed = end.how === 'succeeded' ? run.calls.root.swallowed : undefined
     // The handler may have given up on a call only because the move delays it.
     if (run.state === 'moving' && run.facts.mayRestart && !isCut(end)) run.emit({ kind: 'hand-over' })
     else if (diverged !== undefined) {
       run.finalErrors.add(diverged)
       run.emit({ kind: 'refuse', error: diverged })
-    } else if (end.how === 'thrown' && this.#isEarly && !run.isFinal(end.error))
+    } else if (swallowed !== undefined) run.emit({ kind: 'throw', error: propertyOf(swallowed, 'error') })
+    else if (end.how === 'thrown' && this.#isEarly && !run.isFinal(end.error))
       run.emit({ kind: 'refuse', error: TOO_EARLY, delay: run.retryDelay })
     else this.#finish(end, within)
   }
@@ -87,8 +93,9 @@ export class Ending {
     if (doubt !== undefined && (isVerdict || calls.root.isAnswering(doubt))) return finality.divergence([doubt])
     const diverged = finality.divergence(calls.root.blame(error).map(({ entry }) => entry))
     const ending = how === 'succeeded' ? 'returned' : how === 'terminated' ? how : 'failed'
-    const verdict =
-      diverged ?? (how === 'timeout' ? undefined : this.#slowReplays.onEnded(within?.inner ?? calls.root, ending))
+    if (diverged !== undefined || how === 'timeout') return diverged
+    const scope = within?.inner ?? calls.root
+    const verdict = this.#requests.onEnded(scope, how === 'succeeded') ?? this.#slowReplays.onEnded(scope, ending)
     return verdict === 'discarded' ? undefined : verdict
   }
 

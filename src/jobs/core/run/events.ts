@@ -50,6 +50,7 @@ export type RunWarning =
         | 'job-step-ambiguous'
         | 'job-child-mismatch'
         | 'job-replay-changed'
+        | 'job-request-changed'
         | 'job-replay-slow'
         | 'job-replay-stalled'
         | 'job-step-final'
@@ -68,7 +69,7 @@ export type RunEvent =
   /** The handler has reported this many parts outside steps. */
   | { kind: 'handler-progress'; count: number }
   | { kind: 'produced'; call: Call; result: Result }
-  | { kind: 'wait-dropped'; call: Call; error: unknown }
+  | { kind: 'wait-dropped' | 'stopped'; call: Call; error: unknown }
   | { kind: 'expired'; call: Call; error: MeshError }
   | { kind: 'claimed'; event: WaitEvent; isTaken: boolean }
   | { kind: 'won'; call: Call; races: readonly number[] }
@@ -128,7 +129,9 @@ export type RunEffect =
   | { kind: 'cancel-timer'; owner: object }
   // For the handler.
   | { kind: 'execute' | 'restart' | 'open-wait'; call: Call }
-  | { kind: 'abort-signal'; call: Call; error: MeshError }
+  | { kind: 'abort-signal'; call: Call; error: unknown }
+  /** A unit gets its stored value, or the partial output of its stored error, ahead of its outcome. */
+  | { kind: 'preview'; call: Call; value: unknown }
   /** Without a `result`, the call never settles. */
   | { kind: 'settle'; call: Call; result: Result | undefined }
   | { kind: 'claim'; event: WaitEvent }
@@ -154,6 +157,8 @@ export type RunEffect =
   | { kind: 'charge'; bytes: number }
   | { kind: 'park'; error: MeshError; delay: number; bytes: number }
   | { kind: 'refuse'; error: MeshError; delay?: number | undefined }
+  /** Ends the attempt as if the handler had thrown the error. */
+  | { kind: 'throw'; error: unknown }
   | { kind: 'finish-undo'; result: Result }
   /** `strand` frees the slot of a handler that will never return, and `interrupt` aborts its signal. */
   | { kind: 'ended' | 'strand'; error: MeshError }

@@ -9,6 +9,7 @@ import type { Grant } from './events.ts'
 import type { LateValues } from './late-values.ts'
 import { Order } from './order.ts'
 import type { Recorder } from './recorder.ts'
+import type { Requests } from './requests.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
 import type { SlowReplays } from './slow-replays.ts'
@@ -27,6 +28,7 @@ export class Execution {
   readonly #delivery: Delivery
   readonly #late: LateValues
   readonly #slowReplays: SlowReplays
+  readonly #requests: Requests
   /** The calls whose invitation has overtaken the leader's answer. */
   readonly #invited = new Set<Call>()
   /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
@@ -39,8 +41,10 @@ export class Execution {
     recorder: Recorder,
     delivery: Delivery,
     late: LateValues,
-    slowReplays: SlowReplays
+    slowReplays: SlowReplays,
+    requests: Requests
   ) {
+    this.#requests = requests
     this.#run = run
     this.#residency = residency
     this.#turns = turns
@@ -55,7 +59,8 @@ export class Execution {
   /** Neither an interruption nor the end of a wait shortens the delay of a retry, or gives a step more of them. */
   begin(call: Call): void {
     const run = this.#run
-    const failed = run.journal.outcomeOf(call.key)
+    // The failed step within a unit waits in its place, so that a stop can end that wait.
+    const failed = call.spec.unit === undefined ? run.journal.outcomeOf(call.key) : undefined
     if (call.spec.retries > 0 && failed?.details.dueAt) {
       call.failures = failed.details.failures
       call.retryAt = failed.details.dueAt
@@ -89,7 +94,7 @@ export class Execution {
   onDecided(call: Call): void {
     const run = this.#run
     if (run.journal.refusal !== undefined) this.#delivery.finish(call, { error: run.journal.refusal })
-    else if (call.spec.uses || run.mustAsk || (call.spec.model && run.sendsCorrections)) {
+    else if (call.spec.uses || (run.mustAsk && !call.spec.isFree) || (call.spec.model && run.sendsCorrections)) {
       run.await(call, 'grant')
       run.emit({ kind: 'acquire', call })
     } else this.invoke(call)
@@ -158,7 +163,7 @@ export class Execution {
     // The leader learns from this report which steps a used-up limit has to hold.
     if (call.meter?.hasUnestimated) this.#run.mustAsk ||= this.#run.sendsCorrections
     if (call.state === 'executing' || call.awaits === 'child') this.record(call, result)
-    else if (call.abort === undefined) {
+    else if (call.abort === undefined && call.isOpen && !call.isStopped) {
       call.result = result
       if (call.awaits === 'earlier-children') this.#turns.ready(call.turns.at(-1))
     }
@@ -171,7 +176,7 @@ export class Execution {
       if ('value' in result) this.#late.aborted(call, result.value)
       this.#delivery.finish(call, result)
     } else if (call.outcome !== undefined) {
-      // The stored outcome is a reference to the child's record.
+      // The stored outcome is a reference to the child's record, or to the nested steps of a unit.
       if ('value' in result) this.#delivery.ready(call)
       else this.#delivery.finish(call, result)
     } else if (call.standing === 'void')
@@ -179,12 +184,17 @@ export class Execution {
     else {
       const diverged =
         this.#divergenceWithin(call, result) ??
+        (call.inner && this.#requests.onEnded(call.inner, 'value' in result)) ??
         (call.inner && this.#slowReplays.onEnded(call.inner, 'value' in result ? 'returned' : 'failed'))
       if (diverged === 'discarded') run.await(call, 'end')
       else if (diverged !== undefined) this.#delivery.refuse(call, diverged)
-      else if ('value' in result) this.#returned(call, result.value)
-      else this.#threw(call, result.error)
+      else this.#ended(call, ('value' in result && call.inner?.swallowed) || result)
     }
+  }
+
+  #ended(call: Call, result: Result): void {
+    if ('value' in result) this.#returned(call, result.value)
+    else this.#threw(call, result.error)
   }
 
   #divergenceWithin({ inner, spec }: Call, result: Result): MeshError | undefined {
@@ -240,7 +250,7 @@ export class Execution {
     if (call.spec.retries > 0) call.failures++
     const time = Math.ceil(run.env.wallTime())
     const delay =
-      call.spec.retries === 0 || run.isFinal(error)
+      call.spec.retries === 0 || call.isStopped || run.isFinal(error)
         ? undefined
         : run.env.retryDelay(call.spec, call.failures, error, time)
     if (delay !== undefined) {

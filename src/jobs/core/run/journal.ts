@@ -60,6 +60,18 @@ export type NoteKey =
   | `skipped ${number}`
   /** A replay was too slow for the entry at this position. */
   | `slow ${number}`
+  /** A call that is named after its request has begun within the outer step with this key. */
+  | `request ${string}`
+  /** The following entries come from a run without the answer of that call. The next such note cancels it. */
+  | `unreached ${string}`
+  /** Calls with this setup are new ones, although they resemble a stored call. */
+  | `added ${string}`
+  /** A replay has started again for such a call. */
+  | 'wrong matches'
+  /** The output of the unit with this key, whose error follows. The `ordinal` is 1 if its caller has stopped it. */
+  | `partial ${string}`
+  /** An `undo` needs the code that follows its step. */
+  | 'whole undo'
 
 /** Invariant: `unsaved` has the entries from the position `first` on, in the order in which they were added. */
 export class Journal {
@@ -79,6 +91,8 @@ export class Journal {
   refusal: MeshError | undefined
   /** The number of entries that earlier attempts have stored. */
   loaded = 0
+  /** Those attempts have made calls that are named after their requests. */
+  hasRequests = false
   /** The position of the last `retry`. */
   retriedAt = -1
   readonly #encode: (entry: StoredStep) => Uint8Array
@@ -173,6 +187,7 @@ export class Journal {
       if (!isNew && details.kind === 'error') append(this.#errors, seriesOf(name), entry)
     }
     if (!isNew && details.seen > 0 && details.kind !== 'race') append(this.#followers, details.seen, entry)
+    if (!isNew && key.startsWith('request ')) this.hasRequests = true
     if (!isNew && key.startsWith('after '))
       append(this.#followers, details.seen, { ...entry, key: key.replace('after ', '') })
     if (!isNew)
@@ -253,6 +268,13 @@ export class Journal {
     return this.#notes.get(key) ?? []
   }
 
+  /** The note with the output of the unit that has ended with this error. */
+  partialOf(error: Entry): Entry | undefined {
+    // The copy of a late error has no note of its own.
+    const { key, position } = error.previous?.isRetried === false ? error.previous : error
+    return this.notes(`partial ${key}`).find((note) => note.position === position - 1)
+  }
+
   get noteCount(): number {
     return this.#notes.size
   }
@@ -293,7 +315,7 @@ export class Journal {
    */
   namesakeKey(name: string): string | undefined {
     const entry = this.#numbered.get(name)
-    if (entry === undefined || entry.isChild || this.#called.has(entry.key) || this.#mayBeAbandoned(entry))
+    if (entry === undefined || entry.isChild || this.#called.has(entry.key) || this.mayBeAbandoned(entry))
       return undefined
     return this.#errors.get(seriesOf(name))?.some(counts) ? entry.key : undefined
   }
@@ -305,6 +327,11 @@ export class Journal {
     const latest = undone > 0 && this.isUndo ? this.#outcomes.get(key) : undefined
     const late = this.notes(`undone ${key}`).filter(({ position }) => position < this.horizon)
     return (latest?.details.hasUndo && latest.isRetried ? undone - 1 : undone) + late.length
+  }
+
+  /** The entries that earlier attempts have stored within this step, or within the handler. */
+  within(outer: string, from = 0): IteratorObject<Entry> {
+    return this.#stored(from, this.loaded, outer)
   }
 
   /** Whether a call within this failed step was stored after it, so its retry has begun. */
@@ -346,17 +373,17 @@ export class Journal {
   /** The same, with the errors whose calls are to run again. */
   uncalledBetween(from: number, to: number, outer: string): IteratorObject<Entry> {
     const isMissed = (entry: Entry): boolean => entry.details.kind !== 'race' && !this.isCalled(entry, outer)
-    return this.#stored(from, to, outer).filter((entry) => isMissed(entry) && !this.#mayBeAbandoned(entry))
+    return this.#stored(from, to, outer).filter((entry) => isMissed(entry) && !this.mayBeAbandoned(entry))
   }
 
   /** The stored values that a replay is expected to reach, oldest first. */
   valuesToReplay(): Entry[] {
     const stored = this.#stored(0, this.loaded, '')
-    return [...stored.filter((entry) => isOutcome(entry) && isValue(entry) && !this.#mayBeAbandoned(entry))]
+    return [...stored.filter((entry) => isOutcome(entry) && isValue(entry) && !this.mayBeAbandoned(entry))]
   }
 
   /** Whether a later retry has removed an error or race before the entry, and so may have taken another path. */
-  #mayBeAbandoned({ name, position }: Entry): boolean {
+  mayBeAbandoned({ name, position }: Entry): boolean {
     return this.#retries.some(
       (retry) =>
         retry.position > position &&

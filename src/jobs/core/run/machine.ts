@@ -14,6 +14,7 @@ import { Overlaps } from './overlaps.ts'
 import { ParallelProgress } from './parallel-progress.ts'
 import type { RunEnvironment, RunFacts } from './ports.ts'
 import { Recorder } from './recorder.ts'
+import { Requests } from './requests.ts'
 import { PARKED, REPLAYED_AGAIN, Residency } from './residency.ts'
 import { Run, TIMER_LEAD_MS } from './run.ts'
 import { SlowReplays } from './slow-replays.ts'
@@ -34,6 +35,7 @@ const NEEDS_JOURNAL: ReadonlySet<Kind> = new Set([
   'interest-changed',
   'waits-changed',
   'wait-dropped',
+  'stopped',
   'notified',
   'invited'
 ])
@@ -71,14 +73,34 @@ export class RunMachine {
     const progress = (this.#progress = new ParallelProgress(run, recorder))
     const residency = (this.residency = new Residency(run, progress, recorder))
     const slowReplays = new SlowReplays(run, recorder)
+    const requests = new Requests(run, recorder)
     const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder, slowReplays)))
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
     const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery, slowReplays))
     const late = (this.#late = new LateValues(run, recorder))
-    const execution = (this.#execution = new Execution(run, residency, turns, recorder, delivery, late, slowReplays))
-    const undo = (this.#undo = new Undo(run, delivery))
-    const ending = (this.ending = new Ending(run, residency, recorder, delivery, late, slowReplays))
-    this.#admission = new Admission(run, { turns, recorder, delivery, waitFlow, execution, undo, ending, slowReplays })
+    const execution = (this.#execution = new Execution(
+      run,
+      residency,
+      turns,
+      recorder,
+      delivery,
+      late,
+      slowReplays,
+      requests
+    ))
+    const undo = (this.#undo = new Undo(run, delivery, recorder))
+    const ending = (this.ending = new Ending(run, residency, recorder, delivery, late, slowReplays, requests))
+    this.#admission = new Admission(run, {
+      turns,
+      recorder,
+      delivery,
+      waitFlow,
+      execution,
+      undo,
+      ending,
+      slowReplays,
+      requests
+    })
   }
 
   get awaited(): AwaitedEvents | undefined {
@@ -178,6 +200,9 @@ export class RunMachine {
         return this.#onProduced(event)
       case 'expired':
         return this.#delivery.abort(event.call, { kind: 'aborted', error: event.error })
+      case 'stopped':
+        this.#delivery.stop(event.call, event.error)
+        return this.#waitFlow.review()
       case 'won':
         return this.#delivery.onWon(event.call, event.races)
       case 'timed-out':
@@ -287,7 +312,7 @@ export class RunMachine {
   }
 
   #onProduced({ call, result }: EventOf<'produced'>): void {
-    if (call.kind === 'step' && this.run.isOnlyReplayed(call)) this.#admission.onNestedReplayed(call)
+    if (call.kind === 'step' && this.run.isOnlyReplayed(call)) this.#admission.onNestedReplayed(call, result)
     else this.#execution.onProduced(call, result)
   }
 
@@ -296,6 +321,8 @@ export class RunMachine {
     switch (call.awaits) {
       case 'twin':
         return this.#admission.matchChild(call)
+      case 'match':
+        return this.#admission.match(call, false)
       case 'path':
         return this.#admission.onPathOverdue(call)
       case 'hold':

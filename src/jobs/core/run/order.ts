@@ -93,6 +93,11 @@ export class Order<Call> {
     return false
   }
 
+  /** The call has taken the name of a stored one. */
+  renamed(name: string, ordinal: number): void {
+    this.#called.add(idOf(name, ordinal))
+  }
+
   iterationEnded(): void {
     this.#isCalling = false
     this.round++

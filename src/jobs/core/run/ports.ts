@@ -2,6 +2,7 @@
 
 import type { MeshError } from '../../../../protocols/errors.ts'
 import type {
+  RequestNote,
   StepDetails,
   StoredNotification,
   StoredStep,
@@ -21,11 +22,22 @@ export interface CallSpec {
   readonly retries: number
   readonly uses: unknown
   readonly model: unknown
+  readonly request: { readonly tools: readonly string[]; describe(): RequestNote } | undefined
+  readonly unit: Unit | undefined
+  readonly endsAtUndo: boolean
+  readonly isFree: boolean
   readonly undo: unknown
   readonly undoes: readonly number[] | undefined
   readonly isUndoing: boolean
   readonly expiry: unknown
   readonly interest: Interest | undefined
+}
+
+/** `UnitFacts` in `messaging/step.ts` describes it. */
+export interface Unit {
+  readonly isStopped: boolean
+  readonly isErrorSwallowed: boolean
+  partial(): unknown
 }
 
 /** How the handler uses a call's promise. `CallInterest` in `messaging/call-interest.ts` infers it. */

@@ -14,7 +14,7 @@ import type { Entry, NoteKey } from './journal.ts'
 import type { Run } from './run.ts'
 import type { RetryCause } from './scope-history.ts'
 
-/** Up to this size of all entries, they also keep copies: the results of children, and the progress of steps. */
+/** Up to this size of all entries, they also keep copies: the results of children and units, and the progress of steps. */
 const KEPT_COPY_BYTES = MAX_STEP_BYTES / 2
 /** The estimated size of a part in its entry, without its value and name. */
 const PART_BYTES = 8
@@ -65,9 +65,10 @@ export class Recorder {
     this.#decide(this.#fact(scope.key!, spec.name, Math.ceil(ms), { kind: 'race', seen, ordinal, byteTypes }))
   }
 
-  note(key: NoteKey, { spec, kind }: Call, details: Partial<StepDetails>, isDecision = true): void {
+  note(key: NoteKey, { spec, kind }: Call, details: Partial<StepDetails>, isDecision = true, value?: unknown): void {
     const entry = this.#tryAdd({
       ...this.#fact(key, spec.name, 0, { kind: 'race', ...details }),
+      ...(value !== undefined && { value: this.#run.env.encodeValue(value, spec.name).value }),
       isChild: kind === 'child'
     })
     if (entry !== undefined && isDecision) this.decidedAt = entry.position
@@ -85,17 +86,19 @@ export class Recorder {
     return this.#add(this.#fact(key, spec.name, Math.floor(time), details))
   }
 
-  /** Undefined if a child's result stays only in the child's record, and has no place in the order. Throws. */
+  /** Undefined if the result of a child or unit is not copied, and has no place in the order. Throws. */
   value(call: Call, ms: number, result: unknown, notification = 0): Entry | undefined {
     const { journal, env, finalErrors } = this.#run
     const { key, spec, scope, digest } = call
     const isChild = call.kind === 'child'
     try {
-      const { value, byteTypes = '' } = env.encodeValue(result, spec.name)
-      const isReference = isChild && journal.bytes + value.data.length > KEPT_COPY_BYTES
+      const encoded = spec.unit ? this.#tryEncode(call, result) : env.encodeValue(result, spec.name)
+      const { value, byteTypes = '' } = encoded ?? { value: env.noValue }
+      const isCopy = isChild || spec.unit !== undefined
+      const isReference = isCopy && (encoded === undefined || journal.bytes + value.data.length > KEPT_COPY_BYTES)
       if (isReference && !journal.keepsDetails) return undefined
       const kind = isReference ? 'reference' : 'value'
-      const parts = this.#partsOf(call, value)
+      const parts = isReference ? NO_DETAILS.parts : this.#partsOf(call, value)
       const seen = scope.hasError ? call.seen : 0
       const hasUndo = spec.undo !== undefined
       const retried = spec.undoes ?? NO_DETAILS.retried
@@ -103,6 +106,7 @@ export class Recorder {
       const ordinal = this.#overlapOf(call)
       const isPlain =
         !digest &&
+        !isReference &&
         !hasUndo &&
         !usage &&
         byteTypes === '' &&
@@ -149,12 +153,33 @@ export class Recorder {
     const parts = this.#partsOf(call, value)
     const usage = call.meter?.usage
     const details = { ...NO_DETAILS, kind: 'error', seen, parts, digest, usage, ...timing, ...failure } as const
+    this.#keepPartial(call)
     const entry = this.#decide({ key, name: spec.name, isChild, ms, value, details })
     call.conflict = conflict
     if (entry !== undefined) call.meter?.recorded(entry.position)
     // Other steps wait for its refund, or have to wait for its provider.
     if (usage !== undefined) run.report(true)
     return entry
+  }
+
+  /** The note comes first, so that no error is stored without it. */
+  #keepPartial(call: Call): void {
+    const { unit, name } = call.spec
+    const partial = unit?.partial()
+    if (partial === undefined) return
+    const details = { ordinal: Number(unit!.isStopped) }
+    const isStorable = this.#tryEncode(call, partial) !== undefined
+    this.note(`partial ${call.key}`, call, details, false, isStorable ? partial : undefined)
+    const message = `The partial output of "${name}" is too large for a later attempt to repeat it.`
+    if (!isStorable) this.#run.emit({ kind: 'dropped', error: new MeshError('ERR_LIMIT', message) })
+  }
+
+  #tryEncode({ spec }: Call, value: unknown): ReturnType<Run['env']['encodeValue']> | undefined {
+    try {
+      return this.#run.env.encodeValue(value, spec.name)
+    } catch {
+      return undefined
+    }
   }
 
   /** Stores a late error again, behind the outcomes that this attempt has had meanwhile. */

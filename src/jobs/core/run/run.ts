@@ -1,6 +1,7 @@
 /** The state that the parts of a run's machine share, and the rules that several of them apply. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
+import { FLAT_MODEL_STEP } from '../../../../protocols/replicated-jobs/constants.ts'
 import { type Abort, type Awaited, type Call, CallTree } from './calls.ts'
 import type { RunEffect, RunEvent, RunWarning } from './events.ts'
 import { Finality } from './finality.ts'
@@ -57,6 +58,7 @@ export class Run {
   hasAdvanced = false
   /** The errors that a retry would meet again. */
   readonly finalErrors: Set<unknown> = new Set()
+  #isFlat: boolean | undefined
   #timers: Set<object> | undefined
   #warned: Set<RunWarning['kind']> | undefined
 
@@ -92,6 +94,18 @@ export class Run {
 
   get finished(): Abort {
     return { kind: this.restartsFor === undefined ? 'finished' : 'restarted', error: this.env.attemptOver }
+  }
+
+  /** Whether 0.4.0 has begun the job's model calls. It made no units, so the job goes on without them. */
+  get isFlat(): boolean {
+    const { journal, env } = this
+    const isModelCall = ({ name, value, details }: Entry): boolean => {
+      const at = name.search(/(?<=^|\/)(generate|stream) /)
+      if (at < 0 || details.kind !== 'value') return at >= 0 && FLAT_MODEL_STEP.test(name.slice(at))
+      return Object.keys(env.decodeValue(value, undefined) ?? {}).join() === 'key,answer'
+    }
+    if (journal.loaded === 0 || journal.hasRequests || !this.facts.adapter.isInProcess) return false
+    return (this.#isFlat ??= journal.within('').some(isModelCall))
   }
 
   keyOf(path: string): string {
@@ -224,7 +238,7 @@ export class Run {
    */
   warnOfChange(skipped: Entry | undefined): void {
     if (skipped === undefined || this.journal.isUndo || this.facts.adapter.callsByName) return
-    this.#warnOnce({ kind: 'job-replay-changed', step: skipped.name })
+    this.warnOnce({ kind: 'job-replay-changed', step: skipped.name })
   }
 
   onLateOutcome(outcome: Entry): void {
@@ -235,17 +249,17 @@ export class Run {
   /** Call before the run has an effect or a result, which another replay could no longer correct. */
   warnOfLateOutcome(): void {
     if (this.lateOutcome === undefined) return
-    this.#warnOnce({ kind: 'job-replay-slow', step: this.lateOutcome.name })
+    this.warnOnce({ kind: 'job-replay-slow', step: this.lateOutcome.name })
     this.lateOutcome = undefined
   }
 
   /** Call when the run parks or ends. A lost class may have changed a value without changing a call. */
   warnOfLostClass(): void {
     const { examined } = this.finality
-    if (examined !== undefined) this.#warnOnce({ kind: 'job-error-class-lost', ...examined })
+    if (examined !== undefined) this.warnOnce({ kind: 'job-error-class-lost', ...examined })
   }
 
-  #warnOnce(warning: RunWarning): void {
+  warnOnce(warning: RunWarning): void {
     if (!this.#warned?.has(warning.kind)) this.warn(warning)
     ;(this.#warned ??= new Set()).add(warning.kind)
   }

@@ -187,6 +187,7 @@ function seenCall(journal: Journal, entry: Entry, { seen, groupSeen, stage }: Ca
     isRepeat,
     isNew: journal.isNew(entry),
     isTimer: details.notification === 0 && journal.timerOf(entry.key) !== undefined,
+    isStopped: kind === 'error' && journal.partialOf(entry)?.details.ordinal === 1,
     stage: stage && textOf(stage),
     digest
   }

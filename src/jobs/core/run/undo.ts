@@ -6,6 +6,7 @@ import type { Call, Result } from './calls.ts'
 import type { Delivery } from './delivery.ts'
 import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
+import type { Recorder } from './recorder.ts'
 import { type Run, TIMER_LEAD_MS } from './run.ts'
 
 /** How long a replay may stand still if it has found the next step to undo. Another replay then seeks the rest. */
@@ -33,6 +34,7 @@ export class Undo {
   handlerEnd: { readonly error: unknown } | undefined
   readonly #run: Run
   readonly #delivery: Delivery
+  readonly #recorder: Recorder
   /** The steps to undo, the next one last, and their calls once the handler has made them. */
   #pending: Entry[] = []
   readonly #missing = new Set<Entry | undefined>()
@@ -41,14 +43,17 @@ export class Undo {
   #catchUp: { readonly values: Entry[]; readonly patience: number } | undefined
   /** The stored outcomes of the outer steps that the replay has entered. */
   readonly #outers = new Map<Call, Entry | undefined>()
+  /** The calls whose outcomes are kept from a finished tool or unit. */
+  readonly #suspended = new Set<Call>()
   /** The calls without an outcome that were passed over since the last one with an outcome. */
   #passed = 0
   #isStalled = false
   /** The calls without an outcome are being rejected already, because the missing step may be queued for their permits. */
   #isRejecting = false
 
-  constructor(run: Run, delivery: Delivery) {
+  constructor(run: Run, delivery: Delivery, recorder: Recorder) {
     this.#run = run
+    this.#recorder = recorder
     this.#delivery = delivery
   }
 
@@ -102,11 +107,37 @@ export class Undo {
       this.onIdle()
       this.onCallsChanged()
     }
-    const prefix = `${call.spec.name}/`.slice(0, SHOWN_CHARS)
-    const isOuter = this.#missing.values().some((entry) => entry!.name.startsWith(prefix))
+    const isOuter = this.#hasMissingIn(call)
     if (isOuter) this.#outers.set(call, run.journal.outcomeOf(outcome?.key ?? ''))
     if (this.handlerEnd !== undefined) this.onIdle()
     return isOuter && call.kind === 'step'
+  }
+
+  /**
+   * The outermost tool or unit around the call that is finished, and has no further `undo` to be found. The rest of its
+   * function would only repeat its effects.
+   */
+  finishedAround(call: Call): Call | undefined {
+    if (this.#run.journal.notes('whole undo').length > 0) return undefined
+    let finished: Call | undefined
+    for (let at = call.outer; at !== undefined && !this.#hasMissingIn(at); at = at.outer)
+      if (at.spec.endsAtUndo && at.isRunning && (at.outcome?.details.kind ?? 'reference') !== 'reference') finished = at
+    return finished
+  }
+
+  /** Keeps the functions between the call and its `finished` outer step from going on. */
+  suspend(call: Call, finished: Call): void {
+    for (let at = call; at !== finished; at = at.outer!) {
+      if (!at.isOpen) continue
+      this.#suspended.add(at)
+      at.outcome = undefined
+      this.hold(at)
+    }
+  }
+
+  #hasMissingIn({ spec }: Call): boolean {
+    const prefix = `${spec.name}/`.slice(0, SHOWN_CHARS)
+    return this.#missing.values().some((entry) => entry!.name.startsWith(prefix))
   }
 
   /** Keeps a call without an outcome until the undo begins. A loop that catches its error must not block the process. */
@@ -184,7 +215,8 @@ export class Undo {
   onStalled(): void {
     const run = this.#run
     const next = this.#pending.at(-1)!
-    const added = [...run.calls.awaiting('undo')].findLast(({ kind, wait }) => kind !== 'child' && !wait?.names.length)
+    const held = [...run.calls.awaiting('undo')].filter((call) => !this.#suspended.has(call))
+    const added = held.findLast(({ kind, wait }) => kind !== 'child' && !wait?.names.length)
     const isLater = ({ isReached, position }: Entry): boolean => !isReached && position >= added!.seen
     this.#endStall()
     const owed = this.#owedValue()
@@ -213,7 +245,12 @@ export class Undo {
 
   onUndone(result: Result): void {
     const { name } = this.#pending.pop()!
-    if ('error' in result)
+    const [suspended] = this.#suspended
+    if ('error' in result && suspended !== undefined && result.error instanceof ReferenceError) {
+      // The `undo` has read a variable that the suspended function would have set.
+      this.#recorder.note('whole undo', suspended, {})
+      this.#run.post({ kind: 'interrupt', abort: { kind: 'aborted', error: RESTARTED }, delay: 0 })
+    } else if ('error' in result)
       this.#run.post({ kind: 'undo-ended', failure: { step: `${name} (undo)`, error: result.error } })
     else if (this.#missing.has(this.#pending.at(-1)))
       this.#run.post({ kind: 'interrupt', abort: { kind: 'aborted', error: RESTARTED }, delay: 0 })

@@ -1,0 +1,92 @@
+/** Names a call of the SDK after its request, and describes that request for a replay in which it has changed. */
+
+import type { ModelMessage } from 'ai'
+import type { RequestNote } from '../../protocols/replicated-jobs/messages.ts'
+import type { RequestFacts } from '../messaging/step.ts'
+import { digest } from './digest.ts'
+import type { Settings } from './sdk-types.ts'
+
+/** The settings that tell calls apart. Running jobs find their steps by them, so the list must not change. */
+const SETTINGS = [
+  ...['instructions', 'system', 'maxOutputTokens', 'temperature', 'topP', 'topK', 'presencePenalty'],
+  ...['frequencyPenalty', 'stopSequences', 'seed', 'reasoning', 'toolChoice', 'activeTools', 'providerOptions']
+] as (keyof Settings)[]
+const MAX_WORDS = 32
+/** Each character of a script without spaces counts as a word. */
+const WORD = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]|[\p{L}\p{N}]+/gu
+
+/** For each run of a handler. Every turn of a chat repeats the earlier messages. */
+const knownMessages = new WeakMap<object, WeakMap<object, string>>()
+
+export class CallRequest implements RequestFacts {
+  readonly tools: readonly string[]
+  readonly #kind: string
+  readonly #name: string | undefined
+  readonly #settings: string
+  readonly #question: string
+  readonly #lastQuestion: ModelMessage['content']
+  /** The schema of `output`, which the SDK resolves asynchronously. */
+  format: unknown
+
+  /** `given` may be invalid, which the SDK reports. An agent's call has `options`. */
+  constructor(run: object, kind: string, name: string | undefined, given: Settings & { options?: unknown }) {
+    const known = knownMessages.get(run) ?? knownMessages.set(run, new WeakMap()).get(run)!
+    const digestOnce = (message: ModelMessage): string =>
+      known.get(message) ?? known.set(message, safeDigest(message)).get(message)!
+    const list = given.messages ?? given.prompt
+    const messages: ModelMessage[] = Array.isArray(list) ? list.map(Object) : [{ role: 'user', content: list ?? '' }]
+    const digestsOf = (isSystem: boolean): string =>
+      messages.reduce(
+        (text, message) => ((message.role === 'system') === isSystem ? text + digestOnce(message) : text),
+        ''
+      )
+    const tools = Object.entries(given.tools ?? {})
+    const model = typeof given.model === 'string' ? given.model : [given.model?.provider, given.model?.modelId]
+    this.tools = tools.map(([tool]) => tool)
+    this.#kind = kind
+    this.#name = name
+    this.#settings = safeDigest(
+      [model, digestsOf(true), tools.map(([tool, definition]) => [tool, definition?.description])],
+      SETTINGS.map((key) => given[key])
+    )
+    this.#question = safeDigest(digestsOf(false), given.options)
+    this.#lastQuestion = messages.findLast(({ role }) => role === 'user')?.content ?? ''
+  }
+
+  get stepName(): string {
+    return `${this.#kind} ${this.#name === undefined ? '' : `${this.#name} `}${digest(this.#setup, this.#question)}`
+  }
+
+  get #setup(): string {
+    return this.format === undefined ? this.#settings : safeDigest(this.#settings, this.format)
+  }
+
+  describe(): RequestNote {
+    const content = this.#lastQuestion
+    const text = Array.isArray(content) ? content.map((part) => (part?.type === 'text' ? part.text : '')) : [content]
+    const words = [...new Set(text.join(' ').toLowerCase().match(WORD))].map(hashOf).sort((a, b) => a - b)
+    return {
+      kind: this.#kind,
+      name: this.#name,
+      setup: this.#setup,
+      question: this.#question,
+      words: words.slice(0, MAX_WORDS)
+    }
+  }
+}
+
+/** A value with a cycle tells nothing apart. */
+function safeDigest(...values: unknown[]): string {
+  try {
+    return digest(...values)
+  } catch {
+    return values.length > 1 ? safeDigest(values[0]) : ''
+  }
+}
+
+/** FNV-1a, folded to 16 bits. */
+function hashOf(word: string): number {
+  let hash = 0x811c9dc5
+  for (let i = 0; i < word.length; i++) hash = Math.imul(hash ^ word.charCodeAt(i), 0x01000193)
+  return (hash ^ (hash >>> 16)) & 0xffff
+}

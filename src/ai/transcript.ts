@@ -1,0 +1,91 @@
+/** The value of a unit: everything that the result of one SDK call shows. */
+
+import { isNativeError } from 'node:util/types'
+import { DefaultGeneratedFile, type GenerateTextResult, type LanguageModelUsage, type ToolSet } from 'ai'
+import type { Value } from '../../protocols/replicated-jobs/messages.ts'
+import { decodeStepError, encodeStepError } from '../jobs/worker/step-error.ts'
+import type { ResultPart } from './sdk-types.ts'
+
+type Result = GenerateTextResult<ToolSet, never, never>
+
+export interface Summary extends Pick<Result, 'finishReason' | 'rawFinishReason'> {
+  readonly stoppedBy: Result['stoppedBy'] | undefined
+  /** The data of each round, without the contexts, which belong to the handler. */
+  readonly rounds: readonly object[]
+  /** The results of the tools that were approved after an earlier call. */
+  readonly firstMessages: Result['responseMessages']
+  readonly totalUsage: LanguageModelUsage
+  /** The text for `output` to parse, or its result if an agent has chosen it for this call. Undefined without an output. */
+  readonly output: { readonly text: string } | { readonly value: unknown } | undefined
+}
+
+/** A call that has failed or was stopped has only parts. */
+export interface Transcript {
+  readonly parts?: readonly ResultPart[] | undefined
+  readonly summary?: Summary | undefined
+}
+
+/** A result has each text several times, so `texts` has the long ones, and markers refer to them. */
+export interface StoredTranscript {
+  readonly texts: readonly string[]
+  readonly parts?: unknown
+  readonly summary?: unknown
+}
+
+const MIN_SHARED_CHARS = 48
+/** The key of a marker. */
+const MARKER = '\0'
+
+type Marker =
+  | readonly ['text', number]
+  | readonly ['error', Value]
+  | readonly ['url', string]
+  | readonly ['file', ConstructorParameters<typeof DefaultGeneratedFile>[0], type: string | undefined]
+  | readonly ['object', [string, unknown][]]
+
+/** Throws for a cycle. */
+export function packTranscript(transcript: Transcript): StoredTranscript {
+  const texts = new Map<string, number>()
+  const mark = (...marker: Marker): object => ({ [MARKER]: marker })
+  const pack = (value: unknown): unknown => {
+    if (typeof value === 'string' && value.length >= MIN_SHARED_CHARS)
+      return mark('text', texts.get(value) ?? texts.set(value, texts.size).size - 1)
+    if (typeof value !== 'object' || value === null) return value
+    if (Array.isArray(value)) return value.map(pack)
+    if (value instanceof Error || isNativeError(value)) return mark('error', encodeStepError(value))
+    if (value instanceof URL) return mark('url', value.href)
+    if (value instanceof DefaultGeneratedFile) {
+      const { base64: data, mediaType, providerMetadata } = value
+      return mark('file', pack({ data, mediaType, providerMetadata }) as never, Reflect.get(value, 'type'))
+    }
+    if (!isPlain(value)) return value
+    const fields = Object.entries(value).map(([key, field]): [string, unknown] => [key, pack(field)])
+    return MARKER in value ? mark('object', fields) : Object.fromEntries(fields)
+  }
+  const packed = pack(transcript) as object
+  return { ...packed, texts: [...texts.keys()] }
+}
+
+/** Restores one member, because a replay often needs only one of them. */
+export function unpack<Key extends keyof Transcript>(stored: StoredTranscript, key: Key): Transcript[Key] {
+  const restore = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null) return value
+    if (Array.isArray(value)) return value.map(restore)
+    if (!isPlain(value)) return value
+    const marker = (value as { [MARKER]?: Marker })[MARKER]
+    if (marker === undefined) return restoreFields(Object.entries(value))
+    if (marker[0] === 'text') return stored.texts[marker[1]]
+    if (marker[0] === 'error') return decodeStepError(marker[1])
+    if (marker[0] === 'url') return new URL(marker[1])
+    if (marker[0] === 'object') return restoreFields(marker[1])
+    return Object.assign(new DefaultGeneratedFile(restore(marker[1]) as never), marker[2] && { type: marker[2] })
+  }
+  const restoreFields = (fields: [string, unknown][]): object =>
+    Object.fromEntries(fields.map(([name, field]) => [name, restore(field)]))
+  return restore(stored[key]) as Transcript[Key]
+}
+
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return prototype === Object.prototype || prototype === null
+}

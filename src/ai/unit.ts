@@ -1,0 +1,190 @@
+/** Runs one call of `generateText()`, `streamText()` or an agent as one step. */
+
+import type { GenerateTextResult, StreamTextResult, ToolSet } from 'ai'
+import { propertyOf, toRemoteShape } from '../../protocols/errors.ts'
+import { handled } from '../base/deadline.ts'
+import { transientOf } from '../delivery/transient-error.ts'
+import { AI_FACTS, type AiFacts, type StepContext, type UnitFacts, type UnitHost } from '../messaging/step.ts'
+import { Conversation, FREE } from './conversation.ts'
+import { PartLog } from './part-log.ts'
+import { CallRequest } from './request.ts'
+import { dataOf, resultOf, withOutput } from './results.ts'
+import type { ResultPart, Settings } from './sdk-types.ts'
+import { StreamResult } from './stream-result.ts'
+import { packTranscript, type StoredTranscript, type Summary, unpack } from './transcript.ts'
+import type { DurableContext, DurableOptions } from './types.ts'
+
+type Generated = GenerateTextResult<ToolSet, never, never>
+type Streamed = StreamTextResult<ToolSet, never, never>
+type Work = (conversation: Conversation) => Promise<Summary>
+
+/** The host of a `ctx` that knows no units, such as a test double. */
+const NO_HOST: UnitHost = { step: undefined, isOnlyReplayed: false, report() {} }
+
+/** Invariant: every attempt builds the result from the stored transcript, and a replay does not call the SDK. */
+export class Unit implements UnitFacts {
+  isStopped = false
+  readonly #ctx: DurableContext
+  readonly #options: DurableOptions
+  readonly #given: Settings
+  #host = NO_HOST
+  #log: PartLog | undefined
+  #stream: StreamResult | undefined
+
+  /** For an agent, `given` has its settings and the options of the call. */
+  constructor(ctx: DurableContext, options: DurableOptions, given: Settings) {
+    this.#ctx = ctx
+    this.#options = options
+    this.#given = given
+  }
+
+  /** Like a step, it causes no unhandled rejection, which would end the worker if a handler forgot an `await`. */
+  generate(call: (conversation: Conversation) => Promise<Generated>): Promise<Generated> {
+    const stored = this.#store('generateText', async (conversation) => {
+      const result = await call(conversation)
+      const { steps, responseMessages, totalUsage, finishReason, rawFinishReason, stoppedBy } = result
+      const text = conversation.outputText ?? result.text
+      const output = hasOutput(result) ? await this.#outputOf(conversation, text, result) : undefined
+      return { ...roundsOf(steps, responseMessages), totalUsage, finishReason, rawFinishReason, stoppedBy, output }
+    })
+    return handled(
+      stored.then((transcript) => {
+        const summary = unpack(transcript, 'summary')!
+        return withOutput(resultOf(summary, this.#given), summary, this.#given)
+      })
+    )
+  }
+
+  stream(call: (conversation: Conversation) => Streamed | PromiseLike<Streamed>): Streamed {
+    const log = (this.#log = new PartLog())
+    const stored = this.#store('streamText', async (conversation) => {
+      const result = await call(conversation)
+      let last: ResultPart | undefined
+      for await (last of result.stream) log.add(last)
+      if (last?.type !== 'finish') conversation.signal.throwIfAborted()
+      const [steps, responseMessages] = await Promise.all([result.steps, result.responseMessages])
+      const { totalUsage, finishReason, rawFinishReason, stoppedBy } = last?.type === 'finish' ? last : result
+      return {
+        ...roundsOf(steps, responseMessages),
+        totalUsage: await totalUsage,
+        finishReason: await finishReason,
+        rawFinishReason: await rawFinishReason,
+        stoppedBy: await stoppedBy,
+        output: await this.#outputOf(conversation, steps.at(-1)!.text, result)
+      }
+    })
+    stored.then(
+      () => log.end(),
+      (error: unknown) => log.end({ error })
+    )
+    let summary: Promise<Summary> | undefined
+    this.#stream = new StreamResult({
+      log,
+      settings: this.#given,
+      summary: () => (summary ??= stored.then((transcript) => unpack(transcript, 'summary')!)),
+      once: async (name, callback) => {
+        const { step } = this.#host
+        return step
+          ? this.#ctx.step(`${name} of ${step.ownName}`, async () => void (await callback()), FREE)
+          : callback()
+      }
+    })
+    return this.#stream as unknown as Streamed
+  }
+
+  // ---- UnitFacts ---------------------------------------------------------------------------------------------------
+
+  get isErrorSwallowed(): boolean {
+    return this.#stream !== undefined && StreamResult.isErrorSwallowed(this.#stream)
+  }
+
+  attach(host: UnitHost): void {
+    this.#host = host
+  }
+
+  /** An outage repeats its error many times, and then has no output. */
+  partial(): StoredTranscript | undefined {
+    const parts = this.#log?.joined()
+    const hasOutput = parts?.some(({ type }) => type !== 'start' && type !== 'start-step')
+    return hasOutput || this.isStopped ? packTranscript({ parts }) : undefined
+  }
+
+  preview(stored: unknown): void {
+    this.#log?.replay(stored as StoredTranscript)
+  }
+
+  // ---- its step ----------------------------------------------------------------------------------------------------
+
+  async #store(kind: string, work: Work): Promise<StoredTranscript> {
+    const { output } = this.#given
+    const request = new CallRequest(this.#ctx, kind, this.#options.name, this.#given)
+    if (output !== undefined) request.format = await output.responseFormat
+    const facts: AiFacts = { request, unit: this, endsAtUndo: true, isFree: true }
+    const run = (context?: StepContext): Promise<StoredTranscript> =>
+      this.#run(work, context?.signal ?? this.#ctx.signal)
+    return (await this.#ctx.step(request.stepName, run, { [AI_FACTS]: facts } as object)) as StoredTranscript
+  }
+
+  /** `ended` is aborted when the job needs the call no longer. */
+  async #run(work: Work, ended: AbortSignal): Promise<StoredTranscript> {
+    const conversation = new Conversation(this.#ctx, this.#options, this.#host, this.#log)
+    const unfollow = this.#followSignal(conversation, ended)
+    try {
+      const summary = await work(conversation).finally(() => conversation.throwIfFailed())
+      return packTranscript({ parts: this.#log?.joined(), summary })
+    } catch (error) {
+      const { aborted, reason } = conversation.signal
+      this.isStopped = aborted && error === reason && !isTimeout(reason)
+      this.#log?.cut(this.isStopped ? { type: 'abort', reason: toRemoteShape(reason).message } : undefined)
+      await conversation.end(error)
+      throw error
+    } finally {
+      conversation.hasEnded = true
+      unfollow()
+    }
+  }
+
+  /** The steps follow `ctx.signal` anyway. As a stop, it would show a handover to the handler. */
+  #followSignal(conversation: Conversation, ended: AbortSignal): () => void {
+    const { abortSignal: signal } = this.#given
+    const own = this.#ctx.signal
+    if (signal === undefined || signal === own || (this.#host.isOnlyReplayed && !conversation.isFlat)) return () => {}
+    const stop = (): void => {
+      if (!own.aborted || signal.reason !== own.reason) conversation.stop(signal.reason)
+    }
+    const unfollow = (): void => {
+      signal.removeEventListener('abort', stop)
+      ended.removeEventListener('abort', unfollow)
+    }
+    if (signal.aborted) stop()
+    signal.addEventListener('abort', stop)
+    ended.addEventListener('abort', unfollow)
+    return unfollow
+  }
+
+  /** A replay does not call an agent's `prepareCall`, so it lacks an `output` that this has chosen. */
+  async #outputOf({ output }: Conversation, text: string, result: { output: unknown }): Promise<Summary['output']> {
+    return output === this.#given.output ? { text } : { value: await result.output }
+  }
+}
+
+function roundsOf(
+  steps: Generated['steps'],
+  messages: Generated['responseMessages']
+): Pick<Summary, 'rounds' | 'firstMessages'> {
+  const count = steps.reduce((sum, { response }) => sum + response.messages.length, 0)
+  return { rounds: steps.map(dataOf), firstMessages: messages.slice(0, messages.length - count) }
+}
+
+function hasOutput(result: Generated): boolean {
+  try {
+    return result.output !== undefined
+  } catch {
+    return false
+  }
+}
+
+/** A signal that ends a call for such a reason asks for a retry, and is no stop. */
+function isTimeout(reason: unknown): boolean {
+  return propertyOf(reason, 'name') === 'TimeoutError' || transientOf(reason, Date.now()) !== undefined
+}
