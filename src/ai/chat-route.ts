@@ -1,10 +1,10 @@
 /** The web server's side of a chat. It keeps no state, so any server can answer any request. */
 
-import { createHash } from 'node:crypto'
 import type { UIMessage, UIMessageChunk } from 'ai'
 import * as sdk from 'ai'
 import { propertyOf } from '../../protocols/errors.ts'
 import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
+import { digestOf } from '../delivery/sender/ids/digest.ts'
 import type { JobRecord } from '../messaging/job-types.ts'
 import { chunksOf, OUTDATED, STOP, type TurnData, type TurnProgress, withTurn } from './chat-messages.ts'
 import { type ChatRequest, readChatRequest, refusal } from './chat-request.ts'
@@ -74,7 +74,8 @@ class ChatTurns {
     } catch (error) {
       const code = propertyOf(error, 'code')
       if (code === 'ERR_MESSAGE_TOO_LARGE') return refusal('The message is too large.', 413)
-      if (code === 'ERR_UNREPRESENTABLE') return refusal('The message cannot be stored.')
+      if (code === 'ERR_UNREPRESENTABLE' && !String(error).includes('$.context'))
+        return refusal('The message cannot be stored.')
       // Only `context` can differ between two requests with one id.
       if (code !== 'ERR_ID_REUSED') throw error
     }
@@ -126,7 +127,9 @@ class ChatTurns {
       recent.unshift(job)
       if (job.state === 'succeeded') break
     }
-    return recent
+    // A turn that was cancelled or has expired in the queue must not hide the running one before it.
+    const running = recent.findIndex((job) => !isFinished(job))
+    return recent.filter((job, i) => running < 0 || i < running || !isFinished(job))
   }
 
   #idOf(asked: ChatRequest, latest: JobRecord | undefined): string {
@@ -200,7 +203,7 @@ function isFinished({ state }: Pick<JobRecord, 'state'>): boolean {
 }
 
 function hash(value: unknown): string {
-  return createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 24)
+  return digestOf(JSON.stringify(value)).toString('hex').slice(0, 24)
 }
 
 function checkOptions(options: ChatRouteOptions): void {
