@@ -496,8 +496,9 @@ export interface RequestNote {
   readonly setup: string
   /** A digest of the other messages. */
   readonly question: string
-  /** The lowest hashes of the words in the last message of the user. */
+  /** The lowest hashes of the words in the last message of the user, and of those in the instructions. */
   readonly words?: readonly number[] | undefined
+  readonly instructions?: readonly number[] | undefined
   /** The call's path within its caller. */
   readonly path?: string
 }

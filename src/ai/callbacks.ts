@@ -1,10 +1,12 @@
 /** Runs each callback of an SDK call once, although a replay goes through the rounds of an unfinished call again. */
 
 import type { Tool } from 'ai'
+import { fieldAt } from '../../protocols/error-fields.ts'
 import { MeshError, propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import { transientOf } from '../delivery/transient-error.ts'
 import type { UnitHost } from '../messaging/step.ts'
-import type { ResultPart } from './sdk-types.ts'
+import { digest } from './digest.ts'
+import type { ResultPart, StreamPart } from './sdk-types.ts'
 
 type Callback = (event: unknown) => unknown
 
@@ -12,7 +14,7 @@ export interface CallbackHost {
   readonly unit: UnitHost
   /** The number of the current round, from 0. */
   readonly round: number
-  readonly hasEnded: boolean
+  readonly hasFailed: boolean
   /** Whether the model is being asked for this round, instead of its answer being replayed. */
   isAsked(round: number): boolean
   /** A step within the unit, which a stop does not end. */
@@ -29,14 +31,25 @@ const FOR_FAILURES: ReadonlySet<string> = new Set(['onError', 'onStepError', 'on
  * step. They are left out if the answer is replayed.
  */
 export class Callbacks {
+  /** The number of running callbacks that a replay leaves out. */
+  arriving = 0
   readonly #host: CallbackHost
   readonly #wrapped = new WeakSet<object>()
   /** The round of the chunks that `onChunk` gets, and whether they are still the arriving ones. */
   #chunkRound = -1
   #isArriving = false
+  /** The tool calls of the latest answer that began after its first one, and so reach the SDK only once it is stored. */
+  #lateCalls = new Set<unknown>()
 
   constructor(host: CallbackHost) {
     this.#host = host
+  }
+
+  /** The SDK is about to get these parts of a stored answer. */
+  onStored(parts: readonly StreamPart[]): void {
+    const first = parts.findIndex((part) => part.type === 'tool-call' && !part.providerExecuted)
+    const late = first < 0 ? [] : parts.slice(first)
+    this.#lateCalls = new Set(late.flatMap((part) => (part.type === 'tool-input-start' ? part.id : [])))
   }
 
   /** The callbacks among the settings. */
@@ -56,9 +69,11 @@ export class Callbacks {
     const callbacks = (['onInputStart', 'onInputDelta', 'onInputAvailable'] as const).flatMap((key) => {
       const given = tool?.[key]?.bind(tool) as Callback | undefined
       if (given === undefined || host.unit.step === undefined) return []
-      const isArriving = isStream && (key !== 'onInputAvailable' || tool.type === 'provider')
+      const mayArrive = isStream && (key !== 'onInputAvailable' || tool.type === 'provider')
       const wrapped: Callback = (event) =>
-        isArriving ? host.isAsked(host.round) && given(event) : host.step(key, async () => void (await given(event)))
+        mayArrive && !this.#lateCalls.has(propertyOf(event, 'toolCallId'))
+          ? this.#ifAsked(host.round, () => given(event))
+          : this.#step(key, event, () => given(event))
       return [[key, wrapped]]
     })
     return Object.fromEntries(callbacks)
@@ -81,13 +96,35 @@ export class Callbacks {
       this.#isArriving = false
     const isUnstored = chunk.type === 'error' || chunk.type === 'abort' || propertyOf(chunk, 'preliminary') === true
     if (!isUnstored && !this.#isArriving) return this.#callOnce(`onChunk ${chunk.type}`, given, event)
-    return (isUnstored || this.#host.isAsked(this.#chunkRound)) && this.#call('onChunk', given, event)
+    const call = (): unknown => this.#call('onChunk', given, event)
+    return isUnstored ? call() : this.#ifAsked(this.#chunkRound, call)
+  }
+
+  async #ifAsked(round: number, call: () => unknown): Promise<void> {
+    if (!this.#host.isAsked(round)) return
+    this.arriving++
+    try {
+      await this.#host.unit.step!.run(call)
+    } finally {
+      this.arriving--
+    }
   }
 
   async #callOnce(name: string, given: Callback, event: unknown): Promise<void> {
     const host = this.#host
-    const work = async (): Promise<void> => void (await this.#swallowing(name, given, event))
-    await (host.hasEnded ? work() : host.step(name, work)).catch((error: unknown) => host.fail(error))
+    await this.#step(name, event, () => this.#swallowing(name, given, event)).catch((error: unknown) =>
+      host.fail(error)
+    )
+  }
+
+  /** After a failure the event may show an error that the retry will not have, so the callback is left to that retry. */
+  async #step(name: string, event: unknown, work: () => unknown): Promise<void> {
+    const host = this.#host
+    // Parallel tools may end in another order after a retry.
+    const id = ['toolCallId', 'toolCall.toolCallId', 'chunk.toolCallId']
+      .map((path) => fieldAt(event, path))
+      .find(Boolean)
+    if (!host.hasFailed) await host.step(id ? `${name} ${digest(id)}` : name, async () => void (await work()))
   }
 
   #call(name: string, given: Callback, event: unknown): Promise<unknown> {

@@ -27,7 +27,6 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
   readonly unit: UnitHost
   readonly callbacks: Callbacks = new Callbacks(this)
   round = 0
-  hasEnded = false
   /** The `output` that the SDK has been given, and the text of the latest answer for it. */
   output: Settings['output']
   outputText: string | undefined
@@ -36,6 +35,8 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
   /** The rounds and tools that are in progress. */
   readonly #open = new Set<Promise<unknown>>()
   readonly #asked = new Set<number>()
+  /** The id of a tool call for each value that it has yielded, until the guard has passed that on. */
+  readonly yielded: string[] = []
   /** The idempotency key of the latest answer's step. */
   #key: string | undefined
   #calls = 0
@@ -81,6 +82,7 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
 
   asking(): void {
     this.#asked.add(this.round)
+    this.callbacks.onStored([])
   }
 
   isAsked(round: number): boolean {
@@ -93,8 +95,12 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
   }
 
   fail(error: unknown): void {
-    // The stop has a cause of its own, and a callback that fails after it must not be hidden.
-    if (!this.signal.aborted || error !== this.signal.reason) this.#failure ??= { error }
+    // A stop must not hide the failure of `onAbort`.
+    if (this.#failure === undefined || this.#failure.error === this.signal.reason) this.#failure = { error }
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== undefined
   }
 
   throwIfFailed(): void {
@@ -149,6 +155,7 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
 
   /** Ends the steps that are left. Their errors are stored before that of the unit, whose retry then runs them again. */
   async end(error: unknown): Promise<void> {
+    this.#failure ??= { error }
     this.#stop.abort(error)
     if (this.#open.size > 0) await isInTime(Promise.allSettled(this.#open))
   }
@@ -205,7 +212,12 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
         if (part.type === 'error') throw part.error
         if (part.type === 'abort' && !this.signal.aborted)
           throw this.#signal?.reason ?? new DOMException(part.reason, 'AbortError')
-        if (part.type === 'finish-step') this.throwIfFailed()
+        if (part.type === 'finish-step' && !this.signal.aborted) this.throwIfFailed()
+        if (part.type === 'tool-result' && part.preliminary && !part.providerExecuted) {
+          // The SDK also takes the stored result of a generator for one of its values.
+          if (!this.yielded.includes(part.toolCallId)) return
+          this.yielded.splice(this.yielded.indexOf(part.toolCallId), 1)
+        }
         controller.enqueue(part)
       }
     })

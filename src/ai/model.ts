@@ -27,6 +27,7 @@ export interface ModelHost extends PaidSteps {
   /** The call has no unit, so its rounds have the names that 0.4.0 gave them. */
   readonly isFlat: boolean
   readonly round: number
+  readonly callbacks: { onStored(parts: readonly StreamPart[]): void }
   /** A model call begins. Returns its number within the conversation, from 0. */
   calling(signal: AbortSignal | undefined): number
   /** The SDK is about to get the answer of the step with this idempotency key. */
@@ -108,6 +109,7 @@ class ModelCall {
           return { headers, parts: await this.#record(stream, recording, pass, context) }
         })
         responded.resolve(stored.headers)
+        this.#host.callbacks.onStored(stored.parts)
         for (const part of splitParts(stored.parts.slice(recording.passed))) pass(withUrl(part))
       } catch (error) {
         responded.resolve(undefined)

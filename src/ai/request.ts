@@ -1,6 +1,7 @@
 /** Names a call of the SDK after its request, and describes that request for a replay in which it has changed. */
 
 import type { ModelMessage } from 'ai'
+import { propertyOf } from '../../protocols/errors.ts'
 import type { RequestNote } from '../../protocols/replicated-jobs/messages.ts'
 import type { RequestFacts } from '../messaging/step.ts'
 import { digest } from './digest.ts'
@@ -24,7 +25,8 @@ export class CallRequest implements RequestFacts {
   readonly #name: string | undefined
   readonly #settings: string
   readonly #question: string
-  readonly #lastQuestion: ModelMessage['content']
+  readonly #lastQuestion: unknown
+  readonly #instructions: unknown
   /** The schema of `output`, which the SDK resolves asynchronously. */
   format: unknown
 
@@ -50,7 +52,8 @@ export class CallRequest implements RequestFacts {
       SETTINGS.map((key) => given[key])
     )
     this.#question = safeDigest(digestsOf(false), given.options)
-    this.#lastQuestion = messages.findLast(({ role }) => role === 'user')?.content ?? ''
+    this.#lastQuestion = messages.findLast(({ role }) => role === 'user')
+    this.#instructions = [given.instructions, given.system, messages[0]?.role === 'system' && messages[0]]
   }
 
   get stepName(): string {
@@ -62,17 +65,20 @@ export class CallRequest implements RequestFacts {
   }
 
   describe(): RequestNote {
-    const content = this.#lastQuestion
-    const text = Array.isArray(content) ? content.map((part) => (part?.type === 'text' ? part.text : '')) : [content]
-    const words = [...new Set(text.join(' ').toLowerCase().match(WORD))].map(hashOf).sort((a, b) => a - b)
-    return {
-      kind: this.#kind,
-      name: this.#name,
-      setup: this.#setup,
-      question: this.#question,
-      words: words.slice(0, MAX_WORDS)
-    }
+    const [words, instructions] = [wordsOf(this.#lastQuestion), wordsOf(this.#instructions)]
+    return { kind: this.#kind, name: this.#name, setup: this.#setup, question: this.#question, words, instructions }
   }
+}
+
+/** Takes a text, a message, a part or a list of those. */
+function wordsOf(content: unknown): number[] {
+  const textOf = (one: unknown): string => {
+    if (Array.isArray(one)) return one.map(textOf).join(' ')
+    if (typeof one === 'string') return one
+    return one ? textOf(propertyOf(one, 'content') ?? propertyOf(one, 'text')) : ''
+  }
+  const hashes = [...new Set(textOf(content).toLowerCase().match(WORD))].map(hashOf)
+  return hashes.sort((a, b) => a - b).slice(0, MAX_WORDS)
 }
 
 /** A value with a cycle tells nothing apart. */

@@ -18,6 +18,8 @@ export interface ToolHost extends PaidSteps {
   readonly origin: string | undefined
   /** The step has failed with an error that the model must not see. */
   fail(error: unknown): void
+  /** Gets the id of the call for each value of a generator. */
+  readonly yielded: string[]
   /** Undefined if the tool may begin now. */
   whenShown(toolCallId: string): Promise<void> | undefined
 }
@@ -31,6 +33,12 @@ type ToolOptions = ToolExecutionOptions<unknown>
 type Outcome = { readonly output: unknown } | { readonly error: string; readonly encoded: Value }
 
 const SHOWN_ERROR_CHARS = 1_000
+
+/**
+ * An `undo` may read a variable that its tool sets later. If that is a declaration, the read throws and the replay starts
+ * again. An assignment leaves no such sign, so a tool with one always runs to its end.
+ */
+const ASSIGNMENT = /(?:^|[;{})])\s*[\w$.[\]]+\s*=\s*await\b/m
 
 const steps = new WeakMap<object, Required<StepContext>>()
 
@@ -55,7 +63,10 @@ export function durableTool(name: string, tool: Tool, host: ToolHost, callbacks:
       const result: unknown = tool.execute!(input, options)
       if (!isAsyncIterable(result)) return { output: ownFieldsOf(await result) }
       let output: unknown
-      for await (output of result) emit?.(output)
+      for await (output of result) {
+        if (emit !== undefined) host.yielded.push(options.toolCallId)
+        emit?.(output)
+      }
       return { output: ownFieldsOf(output) }
     } catch (error) {
       options.abortSignal?.throwIfAborted()
@@ -81,7 +92,7 @@ export function durableTool(name: string, tool: Tool, host: ToolHost, callbacks:
     try {
       // The schema may have computed parts of the input, such as a default, so the input is no part of the name.
       const id = digest(host.origin ?? given.messages, given.toolCallId)
-      outcome = await host.paidStep(`tool ${name} ${id}`, work, { endsAtUndo: true })
+      outcome = await host.paidStep(`tool ${name} ${id}`, work, { endsAtUndo: !ASSIGNMENT.test(String(tool.execute)) })
     } catch (error) {
       host.fail(error)
       throw error

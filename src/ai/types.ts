@@ -15,8 +15,8 @@ export interface DurableContext {
 /** Options of `durable()`. */
 export interface DurableOptions {
   /**
-   * Identifies the model calls by this name and their order instead of their requests. A conversation then continues
-   * after a change of its prompt, tools or model. Give each conversation of a job its own name.
+   * Identifies the calls by this name and their order, so that they keep their answers after any change of their
+   * requests. Give each place in the code its own name.
    */
   readonly name?: string | undefined
   /**

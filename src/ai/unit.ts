@@ -28,6 +28,7 @@ export class Unit implements UnitFacts {
   readonly #options: DurableOptions
   readonly #given: Settings
   #host = NO_HOST
+  #conversation: Conversation | undefined
   #log: PartLog | undefined
   #stream: StreamResult | undefined
 
@@ -98,6 +99,10 @@ export class Unit implements UnitFacts {
     return this.#stream !== undefined && StreamResult.isErrorSwallowed(this.#stream)
   }
 
+  get isInChunkCallback(): boolean {
+    return Boolean(this.#conversation?.callbacks.arriving)
+  }
+
   attach(host: UnitHost): void {
     this.#host = host
   }
@@ -127,7 +132,7 @@ export class Unit implements UnitFacts {
 
   /** `ended` is aborted when the job needs the call no longer. */
   async #run(work: Work, ended: AbortSignal): Promise<StoredTranscript> {
-    const conversation = new Conversation(this.#ctx, this.#options, this.#host, this.#log)
+    const conversation = (this.#conversation = new Conversation(this.#ctx, this.#options, this.#host, this.#log))
     const unfollow = this.#followSignal(conversation, ended)
     try {
       const summary = await work(conversation).finally(() => conversation.throwIfFailed())
@@ -139,7 +144,7 @@ export class Unit implements UnitFacts {
       await conversation.end(error)
       throw error
     } finally {
-      conversation.hasEnded = true
+      this.#conversation = undefined
       unfollow()
     }
   }

@@ -72,6 +72,8 @@ export interface UnitFacts {
   readonly isStopped: boolean
   /** Its error has gone only to code that may have swallowed it. */
   readonly isErrorSwallowed: boolean
+  /** It is running a callback that is no step and that a replay leaves out, so its next nested step stores that progress. */
+  readonly isInChunkCallback: boolean
   /** Called before anything else. */
   attach(host: UnitHost): void
   /** Its output so far, to be stored with its error. */
@@ -149,8 +151,8 @@ export class Step {
   unit: UnitFacts | undefined
   /** Aborted when the model call around it is stopped. That ends its waits, and no further call begins within it. */
   stop: AbortSignal | undefined
-  /** Once it is finished, the replay for an undo runs its function only up to its last `undo`. */
-  endsAtUndo = false
+  /** Once it is finished, the replay for an undo runs its function only up to its last `undo`. False forbids that for its outer steps too. */
+  endsAtUndo: boolean | undefined
   /** It uses no resource, so neither a quota nor a budget holds it. */
   isFree = false
   undo: ((value: unknown, context: StepContext) => unknown) | undefined

@@ -153,6 +153,15 @@ for (const mode of MODES) {
       assert.deepEqual([effects, model.requests.length], [[`show ${QUESTION}: 2`, `publish ${QUESTION}: 2`], 2])
     })
 
+    it('keeps the answer that was arriving during the deployment', async () => {
+      model = numberingModel(() => kit.mesh.sleep(100))
+      const version = (instructions: string) => (ctx) => ask(ctx, { instructions, onEnd: () => effects.push('bill') })
+      await kit.start(version('Be brief and polite.'))
+      await kit.until(() => model.requests.length > 0)
+      await kit.deploy(version('Be brief and very polite.'))
+      assert.deepEqual([await kit.result(), effects, (await kit.record()).attempts], [`${QUESTION}: 1`, ['bill'], 2])
+    })
+
     it('keeps the answers of parallel calls, whose order has changed too', async () => {
       const version = (instructions: string, items: string[]) =>
         editor(async (ctx) => {
@@ -280,6 +289,22 @@ for (const mode of MODES) {
         assert.deepEqual(effects, ['confirm', 'end', ...(reads === 'its argument' ? [] : ['confirm']), 'release 12A'])
         assert(kit.mesh.now < start + 10_000)
       })
+
+    it('runs the whole tool for an undo that may read a variable which the tool assigns', async () => {
+      await kit.start(
+        editor((ctx) => {
+          const held = { seat: 'none' }
+          const book = toolOf(async () => {
+            held.seat = await ctx.step('reserve', () => '12A', { undo: () => effects.push(held.seat) })
+          })
+          return ask(ctx, { tools: { book } })
+        })
+      )
+      await kit.parked()
+      await kit.jobs.cancel('worker', 'job')
+      await kit.until(async () => (await kit.record()).undo?.state === 'succeeded')
+      assert.equal(effects.at(-1), '12A')
+    })
 
     it('keeps its rounds, and runs only the undone tool again, when a cancelled job is retried', async () => {
       await kit.start(

@@ -5,9 +5,10 @@ import { isStepCount, tool } from 'ai'
 import { z } from 'zod'
 import { durable, stepOf } from '../../src/ai/index.ts'
 import type { Receiver } from '../../src/index.ts'
+import { alwaysReplayed } from '../jobs/replay/kit.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { until } from '../kit/until.ts'
-import { useJobs } from './kit.ts'
+import { NEVER, useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
 
 const HANDLERS = fences(readRepositoryFile('docs/ai.md'))
@@ -27,7 +28,7 @@ describe('the handlers of docs/ai.md', () => {
   it('are all run here', () => {
     assert.deepEqual(
       HANDLERS.map(({ text }) => text.split(' ')[1]),
-      ['write', 'sell', 'advise', 'summarise']
+      ['write', 'reply', 'stoppable', 'sell', 'advise', 'summarise']
     )
   })
 
@@ -35,6 +36,26 @@ describe('the handlers of docs/ai.md', () => {
     await using provider = await mockProvider(sencha)
     const job = await run(handler('write', { model: provider.models.messages }))
     assert.deepEqual(await job.shown(), [await job.result()])
+  })
+
+  it('save an answer once', async () => {
+    await using provider = await mockProvider(sencha)
+    const saved: unknown[] = []
+    const save = (_: string, ...values: unknown[]) => saved.push(values)
+    const job = await run(await alwaysReplayed(node(), handler('reply', { model: provider.models.chat, save })))
+    await until('the wait', async () => (await job.record()).state === 'scheduled')
+    await node().jobs.notify(job.agent, job.id, 'rating')
+    assert.match(JSON.stringify(await job.result()), /Sencha/)
+    assert.deepEqual(saved, [['Sencha.', TOKENS]])
+  })
+
+  it('stop an answer', async () => {
+    await using provider = await mockProvider(() => ({ tokens: ['Try ', 'sencha.'], pause: () => NEVER }))
+    const job = await run(handler('stoppable', { model: provider.models.chat }))
+    await until('the first token', async () => (await job.record()).progress !== undefined)
+    await node().jobs.notify(job.agent, job.id, 'stop')
+    assert.equal(await job.result(), 'Try ')
+    await until('the abort', () => provider.requests[0]!.isAborted)
   })
 
   it('make only the approved one of two parallel charges', async () => {

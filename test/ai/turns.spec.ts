@@ -258,6 +258,17 @@ describe('the turns of a durable chat', () => {
     assert.equal((await kit.shown()).join(''), '1 2 3 4 5 6 7 8 9')
   })
 
+  it('repeat the progress of onChunk in a retry, without calling it again', async () => {
+    const model = mockModel(({ prompt }) => (prompt.length === 1 ? [text('1 2 3 '), call('pay')] : [text('4')]))
+    await kit.start((ctx) => {
+      const tools = { pay: toolOf(() => ctx.attempt === 1 && Promise.reject(outage())) }
+      const onChunk = ({ chunk }) => chunk.type === 'text-delta' && ctx.progress(effects.push(chunk.text) && chunk.text)
+      const settings = { model, prompt: 'buy', tools, stopWhen, onChunk, experimental_transform: smoothed() }
+      return durable(ctx, { progress: false }).streamText(settings).text
+    })
+    assert.deepEqual([(await kit.shown()).join(''), effects.join('')], ['1 2 3 4', '1 2 3 4'])
+  })
+
   it('replay the steps that a reader has made in the middle of a stream without a delay', async () => {
     const model = numberingModel(pause)
     await kit.start(async (ctx) => {

@@ -102,6 +102,7 @@ export class Admission {
     scope.last = undefined
     const rivalAt = this.#rivalOf(call)
     order.isInBatch = true
+    if (call.isInUnit) return
     if (rivalAt !== undefined && !run.isOnlyReplayed(call) && !run.isFrozen(call))
       call.racedMs = run.now - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
     if (call.dependsOnTiming && spec.overlaps && (call.kind === 'step' || hasAwaitedNamesake(call)))
@@ -150,7 +151,7 @@ export class Admission {
 
     call.key = journal.outcomeOf(own) === undefined ? (this.#earlierKey(call) ?? own) : own
     this.#holdRaces(call)
-    if (spec.unit !== undefined) call.scope.failedUnit = undefined
+    if (spec.unit !== undefined) call.scope.lastUnit = undefined
     const swallowed = call.scope.swallowed
     if (swallowed !== undefined && !journal.isUndo && this.#storedOutcome(call) === undefined)
       this.#parts.delivery.finish(call, swallowed)
@@ -271,7 +272,7 @@ export class Admission {
   /** The call that the journal has next may still be made in this iteration. A stored race already fixes the order. */
   #compareLater(call: Call): void {
     const { scope, spec, round, ordinal, isOrphan } = call
-    if (scope.seen >= this.#run.journal.loaded || scope.comparedRound === round || isOrphan) return
+    if (scope.seen >= this.#run.journal.loaded || scope.comparedRound === round || isOrphan || call.isInUnit) return
     scope.comparedRound = round
     if (!scope.order.hasRace(spec.name, ordinal) && this.#skippedBy(call)) this.#run.defer({ kind: 'compare', call })
   }

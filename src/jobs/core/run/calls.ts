@@ -143,6 +143,8 @@ export class Call {
   /** Its progress so far and the size of that, or undefined once there is too much to store. */
   parts: StepDetails['parts'][number][] | undefined = []
   partBytes = 0
+  /** For a unit: the parts that its next nested outcome has to store. */
+  looseParts: StepDetails['parts'][number][] | undefined
   /** The number of parts that its function has reported outside nested steps. */
   ownParts = 0
   /** How often its function has failed, and when it is called again in ms since 1970, or 0. */
@@ -178,6 +180,11 @@ export class Call {
   /** Its outer step had ended, so it joins the handler's scope, although a replay does not make it. */
   get isOrphan(): boolean {
     return this.outer === undefined && this.spec.outer!.outer !== undefined
+  }
+
+  /** The calls of a unit have names that do not depend on their order, so a replay need not keep it. */
+  get isInUnit(): boolean {
+    return this.outer?.spec.unit !== undefined
   }
 
   get isRunning(): boolean {
@@ -263,8 +270,8 @@ export class Scope extends ScopeHistory {
   last: Call | undefined
   /** The call within which the attempt was ended. The retry counts it as open, even if its function has returned since. */
   endedBy: Call | undefined
-  /** The caller's latest unit, if that has failed. */
-  failedUnit: Call | undefined
+  /** The unit with the caller's latest outcome, until it begins another. */
+  lastUnit: Call | undefined
   /** The last round of its order whose calls were compared with the journal. */
   comparedRound = -1
   /** A caller outside this node has ended before it had its latest outcome. */
@@ -291,7 +298,7 @@ export class Scope extends ScopeHistory {
 
   /** The error of a stream that the SDK's helpers have kept from the caller, which must not go on as if it were complete. */
   get swallowed(): Result | undefined {
-    return this.failedUnit?.spec.unit?.isErrorSwallowed ? this.failedUnit.result : undefined
+    return this.lastUnit?.spec.unit?.isErrorSwallowed ? this.lastUnit.result : undefined
   }
 
   get oldest(): Call | undefined {

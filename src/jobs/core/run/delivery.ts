@@ -87,7 +87,7 @@ export class Delivery {
       scope.last = call
       scope.settle(outcome, call, journal.isNew(outcome), error, nested ?? { step: spec.name, child })
     }
-    if (isError && spec.unit !== undefined) scope.failedUnit = call
+    if (spec.unit !== undefined && !scope.lastUnit?.spec.unit?.isErrorSwallowed) scope.lastUnit = call
     if (isError && kind !== 'wait' && spec.interest?.isUnused && run.finishing === undefined)
       this.unusedErrors.set(call, error)
     this.finish(call, result)

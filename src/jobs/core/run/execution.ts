@@ -209,7 +209,8 @@ export class Execution {
   #returned(call: Call, value: unknown): void {
     const { journal } = this.#run
     this.#run.warnOfLateOutcome()
-    this.#run.warnOfChange(journal.missedNext(Math.max(call.seen, call.inner?.seen ?? 0), call.spec.name))
+    if (call.spec.unit === undefined)
+      this.#run.warnOfChange(journal.missedNext(Math.max(call.seen, call.inner?.seen ?? 0), call.spec.name))
     try {
       const outcome = this.#recorder.value(call, Math.round(this.#run.now - call.startedAt), value)
       if (outcome === undefined) this.#delivery.finish(call, { value })

@@ -66,6 +66,8 @@ export type NoteKey =
   | `unreached ${string}`
   /** Calls with this setup are new ones, although they resemble a stored call. */
   | `added ${string}`
+  /** The outer step with this key, or the handler, has failed or postponed its job after such a call. */
+  | `threw ${string}`
   /** A replay has started again for such a call. */
   | 'wrong matches'
   /** The output of the unit with this key, whose error follows. The `ordinal` is 1 if its caller has stopped it. */

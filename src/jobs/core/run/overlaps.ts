@@ -28,7 +28,7 @@ export class Overlaps {
   /** The stored call that has to begin before this turn. */
   awaitedBy(turn: Turn<Call>): AwaitedCall | undefined {
     const { journal, facts } = this.#run
-    if (journal.loaded === 0 || facts.adapter.callsByName) return undefined
+    if (journal.loaded === 0 || facts.adapter.callsByName || turn.call.isInUnit) return undefined
     // The replay for an undo needs only the outcomes before the step to undo.
     if (journal.isUndo && (this.#run.work === 'undoing' || turn.at > journal.horizon)) return undefined
     const entry = this.#earlierError(turn) ?? this.#overlapped(turn)

@@ -24,7 +24,7 @@ export interface CallSpec {
   readonly model: unknown
   readonly request: { readonly tools: readonly string[]; describe(): RequestNote } | undefined
   readonly unit: Unit | undefined
-  readonly endsAtUndo: boolean
+  readonly endsAtUndo: boolean | undefined
   readonly isFree: boolean
   readonly undo: unknown
   readonly undoes: readonly number[] | undefined
@@ -37,6 +37,7 @@ export interface CallSpec {
 export interface Unit {
   readonly isStopped: boolean
   readonly isErrorSwallowed: boolean
+  readonly isInChunkCallback: boolean
   partial(): unknown
 }
 

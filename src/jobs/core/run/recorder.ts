@@ -34,8 +34,9 @@ export class Recorder {
   /** Keeps a part of progress for the outcomes of its step and of that step's outer steps. */
   keepPart(call: Call | undefined, { step = '', code, data }: Part): void {
     const part = { step, value: { code, data } }
+    if (call?.spec.unit?.isInChunkCallback && step === call.spec.name) (call.looseParts ??= []).push(part)
     for (let at = call; at !== undefined; at = at.outer) {
-      at.partBytes += data.length + step.length + PART_BYTES
+      at.partBytes += sizeOf(part)
       if (at.partBytes > this.#run.env.messageBytes) at.parts = undefined
       at.parts?.push(part)
     }
@@ -247,8 +248,11 @@ export class Recorder {
     return scope.lastPosition < began ? 0 : journal.end - began
   }
 
-  #partsOf({ spec, parts, partBytes }: Call, { data }: Value): StepDetails['parts'] {
+  #partsOf({ spec, parts: own, partBytes: ownBytes, outer }: Call, { data }: Value): StepDetails['parts'] {
     const { journal, env } = this.#run
+    const loose = outer?.looseParts?.splice(0)
+    const parts = own && loose ? [...loose, ...own] : own
+    const partBytes = loose?.reduce((sum, part) => sum + sizeOf(part), ownBytes) ?? ownBytes
     const bytes = partBytes + data.length
     if (partBytes === 0 || !journal.keepsDetails) return NO_DETAILS.parts
     if (parts !== undefined && bytes <= env.messageBytes && journal.bytes + bytes <= KEPT_COPY_BYTES) return parts
@@ -282,6 +286,10 @@ export class Recorder {
     this.decidedAt = entry?.position ?? this.decidedAt
     return entry
   }
+}
+
+function sizeOf({ step, value }: StepDetails['parts'][number]): number {
+  return value.data.length + step.length + PART_BYTES
 }
 
 /** Whether the error of a step adds nothing to its previous one. The copy of a late error replaces one that still counts. */

@@ -24,7 +24,7 @@ export interface Match {
   readonly stored: StoredRequest
 }
 
-/** The share of its words that an edited question keeps is above this. */
+/** The share of its words that an edited text keeps is above this. */
 const MIN_KEPT_WORDS = 0.5
 
 /** Undefined if the call is new. */
@@ -36,16 +36,20 @@ export function matchRequest(request: ChangedRequest, all: StoredRequests, due: 
   if (byName !== undefined) return isEligible(byName) ? { kind: 'named', stored: byName } : undefined
 
   const sharesTools = (stored: StoredRequest): boolean => stored.tools.some((tool) => tools.includes(tool))
+  // An answer that nothing has used is kept only for a small edit, because no later call can confirm the match.
+  const isEdited = (stored: StoredRequest): boolean =>
+    hasQuestion(stored, note) && !stored.mayBeRejected && isSimilar(stored.note.instructions, note.instructions)
   const candidates = due.filter(
-    (one) => one.note.name === undefined && (one.follower !== undefined || sharesTools(one))
+    (one) => one.note.name === undefined && (one.follower !== undefined || sharesTools(one) || isEdited(one))
   )
   const twins = candidates.filter((stored) => hasQuestion(stored, note))
-  const stored = twins[0] ?? candidates.find((one) => isSimilar(one.note, note)) ?? candidates.find(sharesTools)
+  const stored =
+    twins[0] ?? candidates.find((one) => isSimilar(one.note.words, note.words)) ?? candidates.find(sharesTools)
   if (stored === undefined || !isEligible(stored)) return undefined
   // The items of one loop may come in another order in a replay, and this one may not have begun before.
   const isItem = twins.length === 0 ? isInSeries(stored, all) : twins.length > 1
   if (isItem && (isParallel || stored.overlaps || stored.follower === undefined)) return undefined
-  if (stored.note.kind === note.kind && (twins.length > 0 || isSimilar(stored.note, note)))
+  if (stored.note.kind === note.kind && (twins.length > 0 || isSimilar(stored.note.words, note.words)))
     return { kind: stored.follower === undefined ? 'last' : 'probable', stored }
   const isInPlace = !isItem && note.name === undefined && stored.start.details.seen <= seen
   return isInPlace && sharesTools(stored) ? { kind: 'unclear', stored } : undefined
@@ -67,9 +71,9 @@ function hasName(stored: StoredRequest, { kind, name }: RequestNote): boolean {
 }
 
 /** The lowest hashes are the same sample of both texts. A flat call has none. */
-function isSimilar({ words: stored }: RequestNote, { words: given }: RequestNote): boolean {
+function isSimilar(stored: RequestNote['words'], given: RequestNote['words']): boolean {
   if (stored === undefined || given === undefined) return true
   const count = Math.max(stored.length, given.length)
   const kept = stored.filter((word) => given.includes(word))
-  return kept.length > MIN_KEPT_WORDS * count
+  return count === 0 || kept.length > MIN_KEPT_WORDS * count
 }

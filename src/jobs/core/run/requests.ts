@@ -76,11 +76,19 @@ export class Requests {
   /** The handler, or the function of an outer step, has ended. */
   onEnded(scope: Scope, hasReturned: boolean): MeshError | 'discarded' | undefined {
     const caller = this.#callers?.values().find(({ stored }) => stored.scope === scope)
-    if (caller === undefined || this.#run.journal.isUndo) return undefined
-    const doubted = doubtedIn(caller)
-    if (doubted !== undefined) return this.#onUnconfirmed(caller, doubted)
-    const [replaced] = caller.suspects
-    return hasReturned ? replaced && unclear(replaced) : undefined
+    if (this.#run.journal.isUndo) return undefined
+    const doubted = caller && doubtedIn(caller)
+    if (doubted !== undefined) return this.#onUnconfirmed(caller!, doubted)
+    if (!hasReturned) return void this.#noteThrow(scope)
+    const [replaced] = caller?.suspects ?? []
+    return replaced && unclear(replaced)
+  }
+
+  #noteThrow({ lastUnit: call }: Scope): void {
+    if (call?.outcome?.details.kind !== 'value' || this.#run.state !== 'running') return
+    const key: NoteKey = `threw ${this.#run.keyOf(call.spec.outer!.path)}`
+    if ((this.#run.journal.notes(key).at(-1)?.position ?? 0) < call.outcome.position)
+      this.#recorder.note(key, call, {}, false)
   }
 
   #callerOf({ scope, outer, spec }: Call): Caller {

@@ -46,7 +46,7 @@ export class SlowReplays {
     else if (!scope.order.hasRace(spec.name, call.ordinal)) {
       const stored = journal.timerOf(key) ?? journal.outcomeOf(key)
       if (stored === undefined) scope.order.leftPath()
-      if (this.#isWatched) this.#examine(call, stored)
+      if (this.#isWatched && !call.isInUnit) this.#examine(call, stored)
     }
     return call.awaits !== 'admission'
   }

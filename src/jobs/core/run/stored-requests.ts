@@ -58,6 +58,12 @@ export class StoredRequest {
     return this.#findFollowers().first
   }
 
+  /** Whether its caller has asked for a retry after it had the answer, and so may want another one. */
+  get mayBeRejected(): boolean {
+    const threw = this.#run.journal.notes(`threw ${this.#all.key}`).at(-1)
+    return threw !== undefined && this.outcome !== undefined && threw.position > this.outcome.position
+  }
+
   /** Whether another answer would contradict something that the job has done. */
   get isActedOn(): boolean {
     return this.#findFollowers().succeeded !== undefined || this.tools.length > 0
@@ -89,6 +95,8 @@ export class StoredRequest {
 /** Invariant: `unclaimed` is in the order in which the calls began. */
 export class StoredRequests {
   readonly scope: Scope
+  /** The key of the caller. */
+  readonly key: string
   readonly byKey: Map<string, StoredRequest> = new Map()
   readonly unclaimed: Set<StoredRequest> = new Set()
   /** The first entries of the stored calls that the caller has made in this run. */
@@ -96,10 +104,10 @@ export class StoredRequests {
   #highestMade = -1
   readonly #names = new Set<string>()
 
-  /** `key` is that of the caller. */
   constructor(run: Run, scope: Scope, key: string) {
     const { journal } = run
     this.scope = scope
+    this.key = key
     const starts = run.isFlat
       ? [...journal.within(scope.name).filter(({ name }) => FLAT_MODEL_STEP.test(this.ownName(name)))]
       : journal.notes(`request ${key}`).filter(({ position }) => position < journal.loaded)

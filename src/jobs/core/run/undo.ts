@@ -120,7 +120,11 @@ export class Undo {
   finishedAround(call: Call): Call | undefined {
     if (this.#run.journal.notes('whole undo').length > 0) return undefined
     let finished: Call | undefined
-    for (let at = call.outer; at !== undefined && !this.#hasMissingIn(at); at = at.outer)
+    for (
+      let at = call.outer;
+      at !== undefined && at.spec.endsAtUndo !== false && !this.#hasMissingIn(at);
+      at = at.outer
+    )
       if (at.spec.endsAtUndo && at.isRunning && (at.outcome?.details.kind ?? 'reference') !== 'reference') finished = at
     return finished
   }
