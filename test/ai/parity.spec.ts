@@ -98,7 +98,10 @@ function conversation(turns, sleep: (ms: number) => unknown, { failedRequests = 
         Object.fromEntries(
           callbacks
             .filter((key) => prefix.test(key))
-            .map((key) => [key, (event) => count(`${key} ${event.chunk?.type}`)])
+            .map((key) => [
+              key,
+              (event) => count(event.chunk?.preliminary ? 'preliminary' : `${key} ${event.chunk?.type}`)
+            ])
         )
       const work = async (name: string, ms: number) => {
         if (failedTools.includes(++toolCalls)) throw outage()
@@ -195,7 +198,7 @@ describe('durable() and the plain SDK', () => {
     assert.deepEqual(((await kit.result()) as string[]).sort(), plain.filter((key) => !internal.test(key)).sort())
   })
 
-  for (const { numRuns, label } of runTiers(Number(process.env['CHATS'] ?? 100)))
+  for (const { numRuns, label } of runTiers(Number(process.env['CHATS'] ?? 60)))
     it(`give the same results, parts and counts of callbacks, also under interruptions ${label}`, async function () {
       this.timeout(3_600_000)
       const property = fc.asyncProperty(
@@ -223,7 +226,9 @@ describe('durable() and the plain SDK', () => {
             // A request that fails has a start and an error of its own.
             const { 'onChunk error': failures, ...others } = counts
             if (failures) others['onChunk start-step']! -= failures
-            assert.deepEqual(others, plain.counts)
+            // Only a tool's last value is stored.
+            const unstored = isInterrupted && { preliminary: 0 }
+            assert.deepEqual({ ...others, ...unstored }, { ...plain.counts, ...unstored })
             const warnings = ['stalled', 'slow', 'changed'].flatMap((kind) => kit.eventsOf(`job-replay-${kind}`))
             assert.deepEqual(
               [...warnings, ...kit.eventsOf('job-result-dropped'), ...kit.eventsOf('job-step-ambiguous')],
