@@ -13,6 +13,9 @@ export const JOB_WAITS_FEATURE = 'job-waits'
 /** The entry of `Hello.features` of a worker that holds a job's failed calls until its `retryAt`. */
 export const JOB_RETRY_AT_FEATURE = 'job-retry-at'
 
+/** The entry of `Hello.features` of a worker that can replay a job whose journal has a `request` note. */
+export const JOB_UNITS_FEATURE = 'job-units'
+
 /** The name of the Raft group. */
 export const JOBS_GROUP = 'jobs'
 

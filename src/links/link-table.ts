@@ -28,6 +28,7 @@ import {
 } from '../../protocols/publish-subscribe/constants.ts'
 import {
   JOB_RETRY_AT_FEATURE,
+  JOB_UNITS_FEATURE,
   JOB_WAITS_FEATURE,
   REPLICATED_JOBS_FEATURE
 } from '../../protocols/replicated-jobs/constants.ts'
@@ -146,6 +147,7 @@ export class LinkTable implements Links, LinkOwner {
         RETRY_ADVICE_FEATURE,
         JOB_WAITS_FEATURE,
         JOB_RETRY_AT_FEATURE,
+        JOB_UNITS_FEATURE,
         ERROR_DETAILS_FEATURE,
         TYPED_ARRAYS_FEATURE,
         RUNS_FEATURE,

@@ -35,6 +35,7 @@ import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, JobTemplates, type Occupancy } from './job-send.ts'
 import { Keepers } from './keepers.ts'
 import { KeyAffinity } from './key-affinity.ts'
+import { NewerWorkers } from './newer-workers.ts'
 import { StartGate } from './start-gate.ts'
 import type { Term } from './term.ts'
 import { hasDiverged, NOT_UNDONE, undoOf, withFailure } from './undo-log.ts'
@@ -60,6 +61,10 @@ const OLD_WORKER = new MeshError(
 const CANNOT_RESUME = new MeshError(
   'ERR_UNSUPPORTED',
   'A job that has waited or is being undone needs a worker of phoenix-mesh 0.4.0 or later.'
+)
+const CANNOT_REPLAY = new MeshError(
+  'ERR_UNSUPPORTED',
+  'A job with stored calls of durable() needs a worker of phoenix-mesh 0.5.0 or later.'
 )
 const AWAITS_KEEPER = new MeshError('ERR_PEER_UNREACHABLE', 'The worker that has parked the job has not reported.')
 const CANNOT_HOLD = new MeshError('ERR_UNSUPPORTED', 'A worker of 0.4.0 cannot take a job during its retry delay.')
@@ -99,6 +104,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keys: KeyAffinity
   readonly gate: StartGate
   readonly keepers: Keepers
+  readonly newerWorkers: NewerWorkers
   /** The running jobs that only wait. */
   readonly idle: Set<JobSend> = new Set()
   /** The sequence numbers of the jobs with a failed call that has reported a use later. Their next failure counts as paid. */
@@ -124,6 +130,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.keys = new KeyAffinity(components.sending.router)
     this.gate = new StartGate({ ...components, sends: this.#sends, putBack: (send) => this.#putBack(send) })
     this.keepers = new Keepers(components)
+    this.newerWorkers = new NewerWorkers({ ...components, putBack: (sends) => this.gate.recall(sends) })
   }
 
   get(row: number): JobSend | undefined {
@@ -648,6 +655,13 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       return
     }
     if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
+    if (!this.newerWorkers.assign(send)) {
+      // That wait may take days, so other jobs get its place and its room in the window.
+      this.#components.scheduler.places.release(send.row)
+      this.#unload(send)
+      send.leaveWindow()
+      return
+    }
     // The job has ended since it parked, and is now being undone or retried.
     if (send.kept !== undefined && send.kept[1] !== send.wakes?.[1]) this.keepers.release(send, true)
     send.skipsRetry = this.#isEarly(send)
@@ -717,14 +731,19 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.worker = peer
     send.startedAt = undefined
     const reports = this.#components.roster.enlist(send.template.name, peer)
-    if (typeof reports === 'boolean' && send.hasData) this.#transmit(attempt, reports)
+    const isReady = typeof reports === 'boolean' && send.hasData && !this.newerWorkers.mustCheck(send, peer)
+    if (isReady) this.#transmit(attempt, reports)
     else void this.#transmitLater(attempt, reports)
   }
 
   async #transmitLater(attempt: Attempt<JobSend>, enlisted: boolean | Promise<boolean>): Promise<void> {
-    const { send } = attempt
+    const { send, peer } = attempt
     try {
       const reports = await enlisted
+      if (!attempt.ended && this.newerWorkers.mustCheck(send, peer) && (await this.newerWorkers.hasUnits(send))) {
+        this.#withhold(attempt)
+        return
+      }
       const transmit = ({ job }: StoredJob): void => {
         if (attempt.ended) return
         this.#load(send, job)
@@ -736,6 +755,15 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     } catch (error) {
       if (!attempt.ended) attempt.lost(error, 'unsent', false)
     }
+  }
+
+  /** The worker cannot replay the job. That costs neither of them anything, and `ready` assigns a newer worker. */
+  #withhold(attempt: Attempt<JobSend>): void {
+    const { send, peer } = attempt
+    if (!this.#runner.end(attempt, undefined, 'neutral')) return
+    // A keeper that was rolled back has lost the handler.
+    if (send.kept?.[0] === peer) this.keepers.release(send)
+    this.#runner.judge(send, 'not-started', CANNOT_REPLAY)
   }
 
   #transmit(attempt: Attempt<JobSend>, reports: boolean): void {

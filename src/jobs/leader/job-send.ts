@@ -58,6 +58,8 @@ export class JobSend extends PendingSend {
   coordinated: string | undefined
   /** The worker whose local state the job has changed. */
   home: string | undefined
+  /** The worker that gets the next attempt, because others in the pool cannot replay the job. It is not stored. */
+  newerWorker: string | undefined
   /** While it is set, losing `worker` does not end the attempt. */
   portable: Portable | undefined
   error: RemoteErrorShape | undefined
@@ -244,8 +246,9 @@ export class JobSend extends PendingSend {
    * needs that worker's state, unless a coordinated group has it. Once claimed, it stays with its node or that group.
    */
   override get wanted(): RouteConstraints | undefined {
-    const { bound, coordinated, home } = this
-    if (home !== undefined) return { ...this.constraints, peer: home }
+    const { bound, coordinated } = this
+    const peer = this.home ?? this.newerWorker
+    if (peer !== undefined) return { ...this.constraints, peer }
     const needsOwner = this.template.delivery === 'exactly-once' && !coordinated
     const wasTried = this.recorded.attempt > 0 || this.setbacks?.rejectedBy !== undefined
     const leavesOwner = this.constraints?.key !== undefined && ((wasTried && !needsOwner) || this.mayMove?.())

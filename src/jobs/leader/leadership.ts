@@ -182,6 +182,7 @@ export class Leadership implements TableObserver {
     const now = clock.monotonic()
     this.#term.roster.tick(now, () => [...this.#dispatcher.holders(), ...this.#term.parked.workers()])
     this.#dispatcher.expireLeases(now, limits.deliveryTimeout, (worker) => this.#reports.holdsUp(worker, now))
+    this.#dispatcher.newerWorkers.review(now)
     this.#term.parked.tick(clock.now())
     this.#feeder.review()
     this.#term.quotas.queue.review(clock.now())

@@ -428,11 +428,12 @@ export class Queries {
   }
 
   #poolStatusOf(row: number, resumes: boolean): Pick<WireRecord, 'missing' | 'poolFailing'> {
-    const { state, sending } = this.#components
+    const { state, sending, dispatcher } = this.#components
     const { agent, type } = state.table.flowOf(row)
     const { router, clock } = sending
     const [route, now] = [{ name: agent, operation: jobOperationOf(type) }, clock.monotonic()]
     return {
+      ...(dispatcher.newerWorkers.isWaiting(dispatcher.get(row)) && { missing: 'handler' }),
       ...(!router.handles(route, now, undefined) && { missing: router.hosts(agent, undefined) ? 'handler' : 'worker' }),
       ...(router.isFailing(route, now, { tenant: state.table.tenantOf(row), isResumed: resumes }) && {
         poolFailing: true

@@ -11,7 +11,6 @@ import type {
   Parent,
   StepsReply,
   StoredStep,
-  UpdateOf,
   Value,
   WireStep,
   WireUnread
@@ -23,6 +22,7 @@ import { Steps } from '../core/steps.ts'
 import { STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { Dispatching } from './job-dispatcher.ts'
+import { readUpdates } from './update-reader.ts'
 
 const REPLY_STEPS = 1_024
 const REPLY_BYTES = 1_048_576
@@ -30,8 +30,6 @@ const SHOWN_STEPS = 1_000
 /** The size of one value in a record, and of all together. */
 const SHOWN_VALUE_BYTES = 65_536
 const SHOWN_BYTES = 4 * 2 ** 20
-/** The pages that are read at a time. */
-const READ_AHEAD = 16
 
 /**
  * Whether a worker that has lost the job is to hand it over silently, because the job has neither failed nor been
@@ -93,7 +91,7 @@ export async function loadSteps(
     steps: [] as Uint8Array[]
   }
   let size = 0
-  for await (const found of read(state, steps, from, Math.min(count, from + REPLY_STEPS))) {
+  for await (const found of readUpdates(state, steps, from, Math.min(count, from + REPLY_STEPS))) {
     if (found instanceof MeshError) throw found
     const data = found === undefined ? EMPTY : version > 2 ? found.update.data : withoutDetails(found.update.data)
     // A view would keep its page in memory.
@@ -109,7 +107,7 @@ async function checkUnstored(state: JobState, { agent, id, attempt, from }: Call
   const row = state.table.find(agent, id)
   const steps = state.table.steps.get(row)
   if (steps === undefined || jobContinues(state, row)) return
-  for await (const found of read(state, steps, from, Math.min(from + 1, steps.length)))
+  for await (const found of readUpdates(state, steps, from, Math.min(from + 1, steps.length)))
     if (found instanceof MeshError || found?.update.attempt === attempt)
       throw found instanceof MeshError
         ? found
@@ -162,7 +160,7 @@ export async function describeUnread(state: JobState, row: number, allData: bool
   const places = { pages: entries.map(([page]) => page), items: entries.map(([, item]) => item) }
   const unread: WireUnread[] = []
   let bytes = 0
-  for await (const found of read<'notified'>(state, places, 0, entries.length)) {
+  for await (const found of readUpdates<'notified'>(state, places, 0, entries.length)) {
     if (found === undefined || found instanceof MeshError) continue
     const { code, data, facts } = found.update
     const [name, id] = facts!.notification!
@@ -195,30 +193,10 @@ export async function* storedSteps(
 ): AsyncGenerator<PlacedStep> {
   const steps = state.table.steps.get(row) ?? new Steps()
   let position = from - 1
-  for await (const found of read(state, steps, from, Math.min(to, steps.length))) {
+  for await (const found of readUpdates(state, steps, from, Math.min(to, steps.length))) {
     position++
     if (found === undefined || found instanceof MeshError) continue
     const { data, attempt, facts } = found.update
     yield { ...decodeStep(data), position, attempt: facts?.shownAttempt ?? attempt, time: found.time }
-  }
-}
-
-type Found<Kind extends 'step' | 'notified'> = { update: UpdateOf<Kind>; time: number } | MeshError | undefined
-
-/** Yields undefined for an update that is lost on every voter. */
-async function* read<Kind extends 'step' | 'notified' = 'step'>(
-  { pages }: JobState,
-  places: Pick<Steps, 'pages' | 'items'>,
-  from: number,
-  to: number
-): AsyncGenerator<Found<Kind>> {
-  const one = (page: number, item: number): Promise<Found<Kind>> =>
-    pages.read(page).then(
-      ({ items, time }) => ({ update: items[item] as UpdateOf<Kind>, time }),
-      (error: MeshError) => (pages.lost.has(page) ? undefined : error)
-    )
-  for (let at = from; at < to; at += READ_AHEAD) {
-    const next = places.pages.slice(at, Math.min(to, at + READ_AHEAD))
-    yield* await Promise.all(next.map((page, i) => one(page, places.items[at + i]!)))
   }
 }

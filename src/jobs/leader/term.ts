@@ -5,6 +5,7 @@ import type { Call, CommandLimits } from '../../../protocols/replicated-jobs/mes
 import type { Clock } from '../../base/ports.ts'
 import type { CallChannel } from '../../consensus/paged/call-channel.ts'
 import type { PagedTerm } from '../../consensus/paged/paged-replica.ts'
+import type { JobsWaitingEvent } from '../../delivery/events.ts'
 import type { SendingComponents } from '../../delivery/sender/sends/send-policy.ts'
 import type { JobAccess } from '../access.ts'
 import type { JobEvent } from '../events.ts'
@@ -19,7 +20,7 @@ export interface LeaderComponents {
   readonly access: JobAccess
   readonly decoding: DecodeLimit
   readonly commandLimits: CommandLimits
-  emit(event: JobEvent): void
+  emit(event: JobEvent | JobsWaitingEvent): void
 }
 
 /** The parts that belong to one leadership. */

@@ -3,6 +3,7 @@
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import {
   JOB_RETRY_AT_FEATURE,
+  JOB_UNITS_FEATURE,
   JOB_WAITS_FEATURE,
   REPLICATED_JOBS_FEATURE
 } from '../../../protocols/replicated-jobs/constants.ts'
@@ -92,6 +93,11 @@ export class WorkerRoster {
   /** Whether the worker may get a job during its retry delay, as far as this node knows. */
   holdsRetries(peer: string): boolean {
     return this.#isCapable(peer, JOB_RETRY_AT_FEATURE) !== false
+  }
+
+  /** Whether the worker can replay a job with units. Undefined until its hello is known. */
+  replaysUnits(peer: string): boolean | undefined {
+    return this.#isCapable(peer, JOB_UNITS_FEATURE)
   }
 
   /** Undefined until the peer's hello is known. */
