@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { rename } from 'node:fs/promises'
+import { cp, rename } from 'node:fs/promises'
 import { join } from 'node:path'
+import { mockProvider, type Reply } from '../ai/provider.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
@@ -19,6 +20,14 @@ export const NEXT_PACKAGES = [
   '@types/node@24',
   '@types/react@19'
 ]
+/** The provider and the SDK have the versions that the other tests use. */
+export const CHAT_PACKAGES = [
+  ...['ai', '@ai-sdk/openai', 'zod'].map(
+    (name) => `${name}@${JSON.parse(readRepositoryFile(`node_modules/${name}/package.json`)).version}`
+  ),
+  '@ai-sdk/react@4'
+]
+const PHOENIX = 'node_modules/phoenix-mesh/dist/src/cli/main.js'
 const NEXT = 'node_modules/next/dist/bin/next'
 const STANDALONE = { 'next.config.mjs': "export default { output: 'standalone' }" }
 
@@ -72,7 +81,7 @@ async function serve(cwd: string, args: (port: number) => string[], ready: RegEx
   }
   await until('a server', () => ready.test(output) || child.exitCode !== null).catch(stop)
   assert.ok(child.exitCode === null && !child.killed, output)
-  return { port, url: `http://127.0.0.1:${port}`, [Symbol.asyncDispose]: stop }
+  return { port, url: `http://127.0.0.1:${port}`, output: () => output, [Symbol.asyncDispose]: stop }
 }
 
 const serveDev = (app: string, variables = {}) =>
@@ -85,6 +94,7 @@ async function serveStandalone(app: string, flags: string[], variables = {}) {
   assert.match(await runIn(app, process.execPath, NEXT, 'build', ...flags), /Compiled successfully/)
   const moved = join(stack.use(await temporaryFolder()).path, 'standalone')
   await rename(join(app, '.next/standalone'), moved)
+  await rename(join(app, '.next/static'), join(moved, '.next/static'))
   // A bundle can hold the absolute paths of installed files, which a deployment does not have.
   await rename(join(app, 'node_modules'), join(app, 'hidden'))
   stack.defer(() => rename(join(app, 'hidden'), join(app, 'node_modules')))
@@ -98,37 +108,54 @@ async function post(url: string) {
   return response.ok ? JSON.parse(await response.text()) : assert.fail(await response.text())
 }
 
-/** Submits the form as a browser without JavaScript does, and follows the job. */
-async function checkJob(url: string): Promise<void> {
-  const body = new FormData()
-  body.set(/name="(\$ACTION_ID_\w+)"/.exec(await (await fetch(url)).text())![1]!, '')
-  body.set('topic', 'owls')
-  const submitted = await fetch(url, { method: 'POST', body, headers: { origin: url }, redirect: 'manual' })
-  const id = submitted.headers.get('location')!.split('=')[1]
-  const follow = async (id: unknown, headers = {}) => {
-    const events = await (await fetch(`${url}/jobs/${id}`, { headers })).text()
-    const updates = Array.from(events.matchAll(/^data: (.*)/gm), ([, data]) => JSON.parse(data!))
-    return [updates.map(({ text }) => text).join(''), updates.at(-1).state]
-  }
-  assert.deepEqual(await follow(id), ['A report on owls', 'succeeded'])
-  assert.deepEqual(await follow(id, { 'last-event-id': '2' }), ['on owls', 'succeeded'])
-  // The route recognises this error, although another copy of the package has created the node.
-  assert.deepEqual(await follow('none'), ['', 'unknown'])
+/** Answers one turn without a browser. */
+async function checkTurn({ replies }: Backend, url: string): Promise<void> {
+  replies.push({ tokens: ['Try ', 'sencha.'] })
+  const api = `${url}/api/chat/plain`
+  const body = JSON.stringify({ messages: [{ id: 'q', role: 'user', parts: [{ type: 'text', text: 'Which tea?' }] }] })
+  const response = await fetch(api, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
+  assert.equal(response.headers.get('content-encoding'), null)
+  assert.match(await response.text(), /sencha/)
+  assert.match(await (await fetch(`${url}/chat/plain`)).text(), /<p>Try sencha\.<\/p>/)
+  assert.equal((await fetch(api)).status, 204)
 }
 
-/** Writes the page's application, and starts its worker. */
-async function startRecipe(app: string) {
+export type Backend = Awaited<ReturnType<typeof startBackend>>
+
+/** Writes the page's application, and starts a voter and a provider that gives the queued `replies`. */
+async function startBackend(app: string, workers = app) {
+  await using stack = new AsyncDisposableStack()
   const layout = 'export default ({ children }) => <html><body>{children}</body></html>'
   await writeFiles(app, { ...RECIPE, 'app/layout.js': layout, 'app/probe/route.js': probe(1) })
-  const start =
-    'node_modules/phoenix-mesh/dist/src/cli/main.js start --expect-voters 1 --data .data --agents ./agents.mjs'
-  const worker = await serve(app, (port) => [...start.split(' '), '--listen', `127.0.0.1:${port}`], /talk to it/)
-  return { ...worker, variables: { PHOENIX_BOOTSTRAP: `127.0.0.1:${worker.port}` } }
+  const replies: Reply[] = []
+  const provider = stack.use(await mockProvider(() => replies.shift() ?? { status: 400 }))
+  const { path } = stack.use(await temporaryFolder())
+  const start = (flags: string[], variables = {}) =>
+    serve(workers, (port) => [PHOENIX, 'start', ...flags, '--listen', `127.0.0.1:${port}`], /talk to it/, variables)
+  const voter = stack.use(await start(['--expect-voters', '1', '--data', join(path, 'voter')]))
+  const variables = { PHOENIX_BOOTSTRAP: `127.0.0.1:${voter.port}`, DATABASE: join(path, 'chat.db') }
+  const backend = Object.assign(stack.move(), {
+    replies,
+    requests: provider.requests,
+    variables,
+    /** Starts a worker with these instructions for the model. */
+    async deploy(instructions = 'You sell tea.') {
+      await writeFiles(workers, {
+        'agents.mjs': RECIPE['agents.mjs']!.replace('You sell tea.', instructions),
+        'db.mjs': RECIPE['db.mjs']!
+      })
+      const flags = ['--bootstrap', variables.PHOENIX_BOOTSTRAP, '--agents', './agents.mjs']
+      const openai = { OPENAI_BASE_URL: provider.url, OPENAI_API_KEY: 'test' }
+      return start(flags, { DATABASE: variables.DATABASE, ...openai })
+    }
+  })
+  return backend
 }
 
 export async function checkRecipeInDev(app: string): Promise<void> {
-  await using worker = await startRecipe(app)
-  await using server = await serveDev(app, worker.variables)
+  await using backend = await startBackend(app)
+  await using _worker = await backend.deploy()
+  await using server = await serveDev(app, backend.variables)
   const before = await post(`${server.url}/probe`)
   assert.equal(before.quic, 'ok')
   await writeFiles(app, {
@@ -137,14 +164,25 @@ export async function checkRecipeInDev(app: string): Promise<void> {
   })
   await until('the reload', async () => (await post(`${server.url}/probe`)).edition === 2)
   assert.deepEqual(await post(`${server.url}/probe`), { ...before, edition: 2 })
-  await checkJob(server.url)
+  await checkTurn(backend, server.url)
 }
 
-export async function checkRecipeStandalone(app: string): Promise<void> {
-  await using worker = await startRecipe(app)
-  await using server = await serveStandalone(app, [], worker.variables)
-  await checkJob(server.url)
-  assert.equal((await post(`${server.url}/probe`)).quic, 'ERR_CONFIG')
+/** Serves the page's application from standalone output, without a worker. */
+export async function startStandalone(app: string) {
+  await using stack = new AsyncDisposableStack()
+  // The application's own packages are hidden while its server runs.
+  const workers = stack.use(await temporaryFolder()).path
+  await cp(join(app, 'node_modules'), join(workers, 'node_modules'), { recursive: true, verbatimSymlinks: true })
+  const backend = stack.use(await startBackend(app, workers))
+  const { url } = stack.use(await serveStandalone(app, [], backend.variables))
+  const site = Object.assign(stack.move(), { backend, url })
+  return site
+}
+
+export async function checkRecipeStandalone(backend: Backend, url: string): Promise<void> {
+  await using _worker = await backend.deploy()
+  await checkTurn(backend, url)
+  assert.equal((await post(`${url}/probe`)).quic, 'ERR_CONFIG')
 }
 
 export async function checkCoreRoute(app: string, mode: 'dev' | 'webpack'): Promise<void> {

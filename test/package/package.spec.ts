@@ -15,7 +15,15 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
-import { checkCoreRoute, checkRecipeInDev, checkRecipeStandalone, NEXT_PACKAGES } from './next.ts'
+import {
+  CHAT_PACKAGES,
+  checkCoreRoute,
+  checkRecipeInDev,
+  checkRecipeStandalone,
+  NEXT_PACKAGES,
+  startStandalone
+} from './next.ts'
+import { checkChatInBrowser } from './next-chat.ts'
 import {
   application,
   commonJs,
@@ -231,9 +239,9 @@ needs('git').describe('the packed package in an empty project [slow]', function 
   const readJson = async (path: string) => JSON.parse(await readFile(path, 'utf8'))
 
   /** Adds the package and Next.js to an empty folder with pnpm's defaults, and fails unless pnpm exits with 0. */
-  async function addWithPnpm(folder: string, file: string): Promise<void> {
+  async function addWithPnpm(folder: string, file: string, ...more: string[]): Promise<void> {
     await writeFiles(folder, { 'package.json': '{ "private": true }', 'native.mjs': nativeCode })
-    await runIn(folder, tool('pnpm'), 'add', `phoenix-mesh@file:${file}`, ...NEXT_PACKAGES)
+    await runIn(folder, tool('pnpm'), 'add', `phoenix-mesh@file:${file}`, ...NEXT_PACKAGES, ...more)
   }
 
   /** Compiles a file of a CommonJS project with TypeScript 5, whose default libraries and resolutions are older. */
@@ -531,7 +539,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
 
     before(async () => {
       app = await temporaryFolder()
-      await addWithPnpm(app.path, tarball)
+      await addWithPnpm(app.path, tarball, ...CHAT_PACKAGES)
     })
 
     after(() => app[Symbol.asyncDispose]())
@@ -540,9 +548,24 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       assert.equal(await runIn(app.path, process.execPath, 'native.mjs'), 'msgpackr-extract,sodium-native')
     })
 
-    it("keeps the manual's node across a reload in next dev, and streams a job", () => checkRecipeInDev(app.path))
+    it("keeps the manual's node across a reload in next dev, and streams an answer", () => checkRecipeInDev(app.path))
 
-    it('streams a job from standalone output in another folder', () => checkRecipeStandalone(app.path))
+    describe('with standalone output in another folder', () => {
+      let site: Awaited<ReturnType<typeof startStandalone>> | undefined
+
+      before(async () => {
+        site = await startStandalone(app.path)
+      })
+
+      after(() => site?.disposeAsync())
+
+      it('streams an answer', () => checkRecipeStandalone(site!.backend, site!.url))
+
+      needs('chromium').it(
+        'shows, saves and charges once through a reload, a stop, a broken stream and a deployment',
+        () => checkChatInBrowser(site!.backend, site!.url)
+      )
+    })
   })
 
   describe('and the core package in another', () => {
