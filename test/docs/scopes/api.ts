@@ -1,11 +1,12 @@
 import type { LanguageModel, ToolSet } from 'ai'
 import type { z } from 'zod'
+import type { ChatHistory } from '../../../src/ai/index.ts'
 import type { Agent, KeyValueGroup, Message, Node, Pipeline, Subscription } from '../../../src/index.ts'
 
-export { isStepCount } from 'ai'
+export { convertToModelMessages, isStepCount } from 'ai'
 export { CloudEvent } from 'cloudevents'
 export { pipe } from 'it-pipe'
-export { durable } from '../../../src/ai/index.ts'
+export { chatRoute, chatTurn, durable } from '../../../src/ai/index.ts'
 export type { OperationContext } from '../../../src/index.ts'
 export {
   characteristicsOf,
@@ -36,6 +37,10 @@ export declare const voters: string[]
 export declare const proof: Uint8Array
 export declare const signal: AbortSignal
 export declare const data: object
+export declare const chatId: string
+export declare const history: ChatHistory
+export declare const request: Request
+export declare const web: Agent
 export declare const item: object
 export declare const job: object
 export declare const order: object
