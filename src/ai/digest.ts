@@ -1,14 +1,32 @@
 /** Digests requests. Running jobs find their steps by these digests, so the canonical form must never change. */
 
-import { digestOf } from '../delivery/sender/ids/digest.ts'
+import { createHash, type Hash } from 'node:crypto'
+import { digestOf, hexDigestOf } from '../delivery/sender/ids/digest.ts'
 
 const DIGEST_CHARS = 20
 
 /** Equal for values that a provider would get as the same JSON, apart from the order of keys. */
 export function digest(...values: unknown[]): string {
-  return digestOf(JSON.stringify(canonical(values)))
-    .toString('hex')
-    .slice(0, DIGEST_CHARS)
+  return hexDigestOf(JSON.stringify(canonical(values))).slice(0, DIGEST_CHARS)
+}
+
+/** Incremental hash of a list of digests. If a list extends the previous one, only its new items are hashed. */
+export class ListDigest {
+  #items: readonly string[] = []
+  /** It has read the JSON of `digest()` up to the end of the joined items, which need no escapes. */
+  #hash: Hash | undefined
+
+  /** Equals `digest(items.join(''), ...values)`. The caller must not change `items` later. */
+  of(items: readonly string[], ...values: unknown[]): string {
+    const end = JSON.stringify(canonical(['', ...values])).slice('["'.length)
+    if (this.#hash === undefined || this.#items.some((item, i) => item !== items[i])) {
+      this.#hash = createHash('sha256').update('["')
+      this.#items = []
+    }
+    this.#hash.update(items.slice(this.#items.length).join(''))
+    this.#items = items
+    return this.#hash.copy().update(end).digest('hex').slice(0, DIGEST_CHARS)
+  }
 }
 
 function canonical(value: unknown): unknown {

@@ -102,10 +102,11 @@ function tokensIn(value: unknown): number {
     if (typeof one !== 'object' || one === null || ArrayBuffer.isView(one)) continue
     if ('mediaType' in one) bytes += FILE_TOKENS * BYTES_PER_TOKEN
     else
-      for (const [key, member] of Object.entries(one)) {
+      for (const key of Object.keys(one)) {
         if (UNCOUNTED.has(key)) continue
+        const member = (one as Record<string, unknown>)[key]
         if (typeof member === 'string') bytes += Buffer.byteLength(member)
-        else open.add(member)
+        else if (typeof member === 'object') open.add(member)
       }
   }
   return Math.ceil(bytes / BYTES_PER_TOKEN)

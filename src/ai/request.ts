@@ -4,7 +4,7 @@ import type { ModelMessage } from 'ai'
 import { propertyOf } from '../../protocols/errors.ts'
 import type { RequestNote } from '../../protocols/replicated-jobs/messages.ts'
 import type { RequestFacts } from '../messaging/step.ts'
-import { digest } from './digest.ts'
+import { digest, ListDigest } from './digest.ts'
 import type { Settings } from './sdk-types.ts'
 
 /** The settings that tell calls apart. Running jobs find their steps by them, so the list must not change. */
@@ -16,8 +16,31 @@ const MAX_WORDS = 32
 /** Each character of a script without spaces counts as a word. */
 const WORD = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]|[\p{L}\p{N}]+/gu
 
-/** For each run of a handler. Every turn of a chat repeats the earlier messages. */
-const knownMessages = new WeakMap<object, WeakMap<object, string>>()
+/** Caches the digests of one run of a handler, because every turn of a chat repeats the earlier messages. */
+class History {
+  readonly #known = new WeakMap<object, string>()
+  readonly #question = new ListDigest()
+
+  /** `system` covers the system messages, and `question` covers the others and an agent's `options`. */
+  digestsOf(messages: readonly ModelMessage[], options: unknown): { system: string; question: string } {
+    let system = ''
+    const others: string[] = []
+    messages.forEach((item) => {
+      const message: ModelMessage = Object(item)
+      const text = this.#known.get(message) ?? this.#known.set(message, safeDigest(message)).get(message)!
+      if (message.role === 'system') system += text
+      else others.push(text)
+    })
+    try {
+      return { system, question: this.#question.of(others, options) }
+    } catch {
+      // As in `safeDigest()`, options with a cycle tell nothing apart.
+      return { system, question: this.#question.of(others) }
+    }
+  }
+}
+
+const histories = new WeakMap<object, History>()
 
 export class CallRequest implements RequestFacts {
   readonly tools: readonly string[]
@@ -32,27 +55,21 @@ export class CallRequest implements RequestFacts {
 
   /** `given` may be invalid, which the SDK reports. An agent's call has `options`. */
   constructor(run: object, kind: string, name: string | undefined, given: Settings & { options?: unknown }) {
-    const known = knownMessages.get(run) ?? knownMessages.set(run, new WeakMap()).get(run)!
-    const digestOnce = (message: ModelMessage): string =>
-      known.get(message) ?? known.set(message, safeDigest(message)).get(message)!
+    const history = histories.get(run) ?? histories.set(run, new History()).get(run)!
     const list = given.messages ?? given.prompt
-    const messages: ModelMessage[] = Array.isArray(list) ? list.map(Object) : [{ role: 'user', content: list ?? '' }]
-    const digestsOf = (isSystem: boolean): string =>
-      messages.reduce(
-        (text, message) => ((message.role === 'system') === isSystem ? text + digestOnce(message) : text),
-        ''
-      )
+    const messages: readonly ModelMessage[] = Array.isArray(list) ? list : [{ role: 'user', content: list ?? '' }]
+    const { system, question } = history.digestsOf(messages, given.options)
     const tools = Object.entries(given.tools ?? {})
     const model = typeof given.model === 'string' ? given.model : [given.model?.provider, given.model?.modelId]
     this.tools = tools.map(([tool]) => tool)
     this.#kind = kind
     this.#name = name
     this.#settings = safeDigest(
-      [model, digestsOf(true), tools.map(([tool, definition]) => [tool, definition?.description])],
+      [model, system, tools.map(([tool, definition]) => [tool, definition?.description])],
       SETTINGS.map((key) => given[key])
     )
-    this.#question = safeDigest(digestsOf(false), given.options)
-    this.#lastQuestion = messages.findLast(({ role }) => role === 'user')
+    this.#question = question
+    this.#lastQuestion = messages.findLast((message) => message?.role === 'user')
     this.#instructions = [given.instructions, given.system, messages[0]?.role === 'system' && messages[0]]
   }
 

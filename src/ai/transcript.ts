@@ -73,15 +73,18 @@ export function unpack<Key extends keyof Transcript>(stored: StoredTranscript, k
     if (Array.isArray(value)) return value.map(restore)
     if (!isPlain(value)) return value
     const marker = (value as { [MARKER]?: Marker })[MARKER]
-    if (marker === undefined) return restoreFields(Object.entries(value))
+    if (marker === undefined) return restoreObject({ ...value })
     if (marker[0] === 'text') return stored.texts[marker[1]]
     if (marker[0] === 'error') return decodeStepError(marker[1])
     if (marker[0] === 'url') return new URL(marker[1])
-    if (marker[0] === 'object') return restoreFields(marker[1])
+    if (marker[0] === 'object') return restoreObject(Object.fromEntries(marker[1]))
     return Object.assign(new DefaultGeneratedFile(restore(marker[1]) as never), marker[2] && { type: marker[2] })
   }
-  const restoreFields = (fields: [string, unknown][]): object =>
-    Object.fromEntries(fields.map(([name, field]) => [name, restore(field)]))
+  // The copy already has every key, so even `__proto__` is assigned as an ordinary field.
+  const restoreObject = (copy: Record<string, unknown>): object => {
+    for (const name of Object.keys(copy)) copy[name] = restore(copy[name])
+    return copy
+  }
   return restore(stored[key]) as Transcript[Key]
 }
 

@@ -381,7 +381,8 @@ export class Admission {
     const { kind, byteTypes } = outcome.details
     const stored = kind === 'error' ? journal.partialOf(outcome) : kind === 'value' ? outcome : undefined
     if (stored === undefined || stored.value.data.length === 0) return
-    this.#run.emit({ kind: 'preview', call, value: env.decodeValue(stored.value, byteTypes || undefined) })
+    call.preview = { entry: stored, value: env.decodeValue(stored.value, byteTypes || undefined) }
+    this.#run.emit({ kind: 'preview', call, value: call.preview.value })
   }
 
   /**

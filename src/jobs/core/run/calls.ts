@@ -158,6 +158,8 @@ export class Call {
   /** What its function or child has produced in this attempt. */
   result: Result | undefined
   outcome: Entry | undefined
+  /** The decoded value of the stored entry that its unit has previewed. */
+  preview: { readonly entry: Entry; readonly value: unknown } | undefined
   /** Whether `outcome` was looked up or has just been added. */
   source: 'stored' | 'new' = 'new'
   /** The position that it needs the voters to have. */

@@ -112,10 +112,11 @@ export class Delivery {
   }
 
   /** Every attempt gets the stored copy of a value. Only the first gets an error itself. */
-  #resultOf({ source, result }: Call, outcome: Entry): Result {
+  #resultOf({ source, result, preview }: Call, outcome: Entry): Result {
     const { env, facts, finality, finalErrors } = this.#run
     const { value, details } = outcome
     if (details.kind === 'reference' || (details.kind === 'error' && source === 'new')) return result!
+    if (preview?.entry === outcome) return { value: preview.value }
     try {
       if (details.kind !== 'error') return { value: env.decodeValue(value, details.byteTypes || undefined) }
       const restored = facts.restoreError(value)
