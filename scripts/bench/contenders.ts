@@ -63,6 +63,8 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   'notify-running': async () => (await import('./ours/jobs/notify.ts')).notifyRunning,
   'notify-parked': async () => (await import('./ours/jobs/notify.ts')).notifyParked,
   'parked-jobs': async () => (await import('./ours/jobs/parked.ts')).parkedJobs,
+  'live-chat': async () => (await import('./ours/jobs/chat.ts')).liveChat,
+  'replayed-chat': async () => (await import('./ours/jobs/chat.ts')).replayedChat,
   dbos: () => loadSoloPeer('dbos'),
   restate: () => loadSoloPeer('restate'),
   plumtree: async () => (await import('./ours/publish.ts')).publish,

@@ -38,6 +38,7 @@ import { protectedOneWay, replayWindow } from './protected.ts'
 import { lonePublish, overlayPublish, publish } from './publish.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
 import { releaseCases } from './release.ts'
+import { replicatedChat } from './replicated-chat.ts'
 import { replicatedBacklog, replicatedJobs, replicatedWaiters } from './replicated-jobs.ts'
 import { replicatedLimits } from './replicated-limits.ts'
 import { replicatedSteps } from './replicated-steps.ts'
@@ -107,6 +108,7 @@ export const cases: readonly Case[] = [
   replicatedWaiters,
   ...replicatedSteps,
   ...replicatedWaits,
+  ...replicatedChat,
   replicatedLimits,
   ...httpWorkers,
   replicatedTopics,

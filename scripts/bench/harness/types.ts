@@ -50,6 +50,7 @@ export type Pattern =
   | 'replicated-steps'
   | 'replicated-topics'
   | 'replicated-waits'
+  | 'replicated-chat'
   | 'large-mesh'
   | 'redial'
   | 'startup'

@@ -15,6 +15,7 @@ export const LIKE_FOR_LIKE = 'Restate, three nodes'
 const STEP_PEERS = { 'restate-3': LIKE_FOR_LIKE, 'restate-1': 'Restate, one node', dbos: 'DBOS on PostgreSQL' }
 const PLAIN_JOB = 'From `send()` to a handler'
 const NO_JOBS = 'Without them'
+const TURN_10 = 'Turn 10'
 const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
 const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'JetStream, synced' }
 
@@ -123,6 +124,15 @@ export const BOUNDS: Tables = {
     ['replicated-waits-worker-cpu/no-jobs', 'Idle CPU time of the worker with those jobs', NO_JOBS],
     ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
   ],
+  chat: [
+    ['replicated-chat-live-history/turn-10', 'Turn 400 on a live worker, with the whole history', TURN_10],
+    ['replicated-chat-live-history-cpu/turn-10', "The worker's CPU time in that interval", TURN_10],
+    ['replicated-chat-live-sdk/turn-10', 'The plain SDK with that history, from its call to the model', TURN_10],
+    ['replicated-chat-live-window/turn-10', 'Turn 400 on a live worker, with the last 19 messages', TURN_10],
+    ['replicated-chat-live-window-cpu/turn-10', "The worker's CPU time in that interval", TURN_10],
+    ['replicated-chat-new-worker/turn-10', 'Turn 400 on a new worker, with the whole history', TURN_10],
+    ['replicated-chat-new-instructions/turn-10', 'Turn 401 on a new worker with edited instructions', 'Turn 11']
+  ],
   limits: [['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants']],
   ...LINKS
 }
@@ -192,6 +202,7 @@ export const MEASURED_LAST: readonly (readonly TableRow[])[] = [
   COSTS['options']!,
   BOUNDS['limits']!,
   BOUNDS['waits']!,
+  BOUNDS['chat']!,
   Object.values(LINKS).flat()
 ]
 
