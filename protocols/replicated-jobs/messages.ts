@@ -494,7 +494,8 @@ export interface RequestNote {
   readonly name?: string | undefined
   /** A digest of the model, the instructions, the tools and the settings. */
   readonly setup: string
-  /** A digest of the other messages. */
+  /** A digest of the instructions alone, and one of the other messages. */
+  readonly guidance?: string
   readonly question: string
   /** The lowest hashes of the words in the last message of the user, and of those in the instructions. */
   readonly words?: readonly number[] | undefined

@@ -4,7 +4,7 @@ import type { Tool } from 'ai'
 import { fieldAt } from '../../protocols/error-fields.ts'
 import { MeshError, propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import { transientOf } from '../delivery/transient-error.ts'
-import type { UnitHost } from '../messaging/step.ts'
+import { AI_FACTS, type AiFacts, type UnitHost } from '../messaging/step.ts'
 import { digest } from './digest.ts'
 import type { ResultPart, StreamPart } from './sdk-types.ts'
 
@@ -18,13 +18,20 @@ export interface CallbackHost {
   /** Whether the model is being asked for this round, instead of its answer being replayed. */
   isAsked(round: number): boolean
   /** A step within the unit, which a stop does not end. */
-  step(name: string, work: () => unknown): Promise<unknown>
+  step(name: string, work: () => unknown, options: object): Promise<unknown>
   fail(error: unknown): void
 }
 
 const CALLBACK = /^(experimental_)?on[A-Z]/
 /** Each failure is a new one, because a retry does not replay it. */
 const FOR_FAILURES: ReadonlySet<string> = new Set(['onError', 'onStepError', 'onAbort'])
+
+/** For a callback's step. A budget that the last round has used up must not keep its answer from being saved. */
+export function optionsOf(callback: string): object {
+  return {
+    [AI_FACTS]: { isFree: true, followsTools: callback === 'onEnd' || callback === 'onFinish' } satisfies AiFacts
+  }
+}
 
 /**
  * A callback is a step. Those that get an answer while it arrives are not, because a replay has that answer only after its
@@ -124,7 +131,8 @@ export class Callbacks {
     const id = ['toolCallId', 'toolCall.toolCallId', 'chunk.toolCallId']
       .map((path) => fieldAt(event, path))
       .find(Boolean)
-    if (!host.hasFailed) await host.step(id ? `${name} ${digest(id)}` : name, async () => void (await work()))
+    if (!host.hasFailed)
+      await host.step(id ? `${name} ${digest(id)}` : name, async () => void (await work()), optionsOf(name))
   }
 
   #call(name: string, given: Callback, event: unknown): Promise<unknown> {

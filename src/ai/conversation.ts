@@ -1,19 +1,17 @@
 import type { StreamTextTransform, Tool, ToolSet } from 'ai'
+import { propertyOf } from '../../protocols/errors.ts'
 import { handled } from '../base/deadline.ts'
 import { AI_FACTS, type AiFacts, type StepContext, type UnitHost } from '../messaging/step.ts'
 import { type CallbackHost, Callbacks } from './callbacks.ts'
 import { digest } from './digest.ts'
 import { durableModel, type ModelHost, type StepSettings } from './model.ts'
 import type { PartLog } from './part-log.ts'
-import type { Settings } from './sdk-types.ts'
+import type { ResultPart, Settings } from './sdk-types.ts'
 import { durableTool, type ToolHost } from './tool.ts'
 import type { DurableContext, DurableOptions } from './types.ts'
 
 /** How long a tool waits for a transform that may have dropped its call, and a failed call for its aborted steps. */
 const PATIENCE_MS = 1_000
-
-/** The options of a callback's step. A budget that the last round has used up must not keep its answer from being saved. */
-export const FREE: object = { [AI_FACTS]: { isFree: true } satisfies AiFacts }
 
 /**
  * The SDK's side of a unit: it changes the settings of one call, so that its rounds, tools and callbacks are steps.
@@ -31,9 +29,16 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
   output: Settings['output']
   outputText: string | undefined
   readonly #log: PartLog | undefined
+  /** A stop ends the steps at once, and the SDK only once it has replayed what clients have seen. */
   readonly #stop = new AbortController()
+  readonly #abort = new AbortController()
+  /** No round or tool has run in this attempt. */
+  #isReplaying = true
   /** The rounds and tools that are in progress. */
   readonly #open = new Set<Promise<unknown>>()
+  /** The ids of this round's tool calls that have their results, and the waits of those that a transform delays. */
+  readonly finishedTools: string[] = []
+  readonly #gated: Promise<void>[] = []
   readonly #asked = new Set<number>()
   /** The id of a tool call for each value that it has yielded, until the guard has passed that on. */
   readonly yielded: string[] = []
@@ -69,14 +74,18 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
   }
 
   stop(reason: unknown): void {
-    if (this.signal.aborted) return
-    this.#log?.hold()
     this.#stop.abort(reason)
+    if (!this.#isReplaying) this.#abortSdk()
+  }
+
+  #abortSdk(): void {
+    this.#log?.hold()
+    this.#abort.abort(this.signal.reason)
   }
 
   calling(signal: AbortSignal | undefined): number {
     this.#signal = signal
-    this.#ids = 0
+    this.#ids = this.finishedTools.length = this.#gated.length = 0
     return this.#calls++
   }
 
@@ -109,7 +118,7 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
 
   // ---- steps -------------------------------------------------------------------------------------------------------
 
-  step<T>(name: string, work: (context: Required<StepContext>) => T, options: object = FREE): Promise<unknown> {
+  step<T>(name: string, work: (context: Required<StepContext>) => T, options: object): Promise<unknown> {
     const begin = (): Promise<unknown> => this.ctx.step(name, work, options)
     // A stream may call back in the asynchronous context of any of its ends.
     return this.unit.step?.run(begin) ?? begin()
@@ -125,14 +134,28 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
     if (this.#key !== undefined && this.#log?.isAbandoned)
       this.stop(new DOMException('The stream was cancelled.', 'AbortError'))
     this.throwIfFailed()
-    this.signal.throwIfAborted()
-    const call = this.step(name, work, { uses, [AI_FACTS]: { ...facts, stop: this.signal } satisfies AiFacts })
+    this.#abort.signal.throwIfAborted()
+    const run = (context: Required<StepContext>): T => {
+      this.signal.throwIfAborted()
+      this.#isReplaying = false
+      return work(context)
+    }
+    const call = this.step(name, run, { uses, [AI_FACTS]: { ...facts, stop: this.signal } satisfies AiFacts })
     this.#open.add(call)
     try {
-      return (await call) as Awaited<T>
-    } finally {
-      this.#open.delete(call)
+      return (await call.finally(() => this.#open.delete(call))) as Awaited<T>
+    } catch (error) {
+      if (this.signal.aborted && !this.#abort.signal.aborted) await this.#endReplay()
+      throw error
     }
+  }
+
+  /** The stopped call has come to its first step without a value. Parallel tools may still have theirs. */
+  async #endReplay(): Promise<void> {
+    await Promise.all(this.#gated)
+    await Promise.allSettled(this.#open)
+    await this.#whenLogged(() => this.finishedTools.every((id) => this.#hasLogged(id, 'tool-result', 'tool-error')))
+    this.#abortSdk()
   }
 
   /**
@@ -140,23 +163,30 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
    * so what a slow transform still held would be lost or repeated.
    */
   whenShown(toolCallId: string): Promise<void> | undefined {
+    if (!this.#hasTransforms || this.#key === undefined) return undefined
+    const shown = this.#whenLogged(() => this.#hasLogged(toolCallId, 'tool-call'))
+    this.#gated.push(shown)
+    return shown
+  }
+
+  async #whenLogged(isDone: () => boolean): Promise<void> {
     const log = this.#log
-    if (log === undefined || !this.#hasTransforms || this.#key === undefined) return undefined
-    const isShown = (): boolean => {
-      const last = log.parts.findLast(
-        (part) => part.type === 'finish-step' || (part.type === 'tool-call' && part.toolCallId === toolCallId)
-      )
-      return last?.type === 'tool-call'
-    }
-    return (async () => {
-      while (!isShown() && !this.signal.aborted && (await isInTime(log.changed())));
-    })()
+    while (log !== undefined && !isDone() && !this.#abort.signal.aborted && (await isInTime(log.changed())));
+  }
+
+  /** Whether the current round has such a part. */
+  #hasLogged(toolCallId: string, ...types: string[]): boolean {
+    const isMatch = (part: ResultPart): boolean =>
+      types.includes(part.type) && propertyOf(part, 'toolCallId') === toolCallId
+    const last = this.#log!.parts.findLast((part) => part.type === 'finish-step' || isMatch(part))
+    return last !== undefined && last.type !== 'finish-step'
   }
 
   /** Ends the steps that are left. Their errors are stored before that of the unit, whose retry then runs them again. */
   async end(error: unknown): Promise<void> {
     this.#failure ??= { error }
     this.#stop.abort(error)
+    this.#abort.abort(error)
     if (this.#open.size > 0) await isInTime(Promise.allSettled(this.#open))
   }
 
@@ -190,7 +220,7 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
 
   /** The options that an agent takes with each call. */
   callOptions<Given extends object>(given: Given): Given {
-    const own: Partial<Settings> = { abortSignal: this.signal }
+    const own: Partial<Settings> = { abortSignal: this.#abort.signal }
     const transforms = this.#onlySeeksUndo ? [] : [(given as Settings).experimental_transform ?? []].flat()
     this.#hasTransforms = transforms.length > 0
     // The guard comes first, so that no other transform can drop an error.
@@ -210,7 +240,7 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
     new TransformStream({
       transform: (part, controller) => {
         if (part.type === 'error') throw part.error
-        if (part.type === 'abort' && !this.signal.aborted)
+        if (part.type === 'abort' && !this.#abort.signal.aborted)
           throw this.#signal?.reason ?? new DOMException(part.reason, 'AbortError')
         if (part.type === 'finish-step' && !this.signal.aborted) this.throwIfFailed()
         if (part.type === 'tool-result' && part.preliminary && !part.providerExecuted) {

@@ -27,6 +27,8 @@ export interface ModelHost extends PaidSteps {
   /** The call has no unit, so its rounds have the names that 0.4.0 gave them. */
   readonly isFlat: boolean
   readonly round: number
+  /** Aborted when the call is stopped. */
+  readonly signal: AbortSignal
   readonly callbacks: { onStored(parts: readonly StreamPart[]): void }
   /** A model call begins. Returns its number within the conversation, from 0. */
   calling(signal: AbortSignal | undefined): number
@@ -130,7 +132,7 @@ class ModelCall {
     const { progress: convert = textOf } = options
     const progress = new TokenProgress((delta) => {
       const value = convert === false ? undefined : convert(delta)
-      if (value !== undefined && !context.signal.aborted) ctx.progress(value as never)
+      if (value !== undefined && (!context.signal.aborted || this.#host.signal.aborted)) ctx.progress(value as never)
     })
     try {
       let response: Answer['response']
@@ -145,6 +147,8 @@ class ModelCall {
       await this.#accept(finish, recording.parts, recording.text, metadata, context)
       return [...recording.parts, { type: 'response-metadata', ...metadata }, finish]
     } catch (error) {
+      // The handler keeps the text of a stopped answer, so its followers need all of it.
+      if (this.#host.signal.aborted) progress.flush()
       if (recording.isServed) this.#meter.reportServed(context, recording.parts)
       else if (recording.isRejected) this.#meter.reportNothing(context)
       // The SDK retries only before the first output, and would see none before the stored copy of this error.
@@ -175,7 +179,9 @@ class ModelCall {
         throw abortSignal.aborted ? abortSignal.reason : error
       }
     }
-    const { name, ...facts } = host.isFlat ? this.#flatStep(kind) : { name: `round ${host.round + 1}` }
+    const { name, ...facts } = host.isFlat
+      ? this.#flatStep(kind)
+      : { name: `round ${host.round + 1}`, followsTools: true }
     const { key, answer } = await host.paidStep(name, work, { ...facts, uses: this.#meter.uses, model: this.#meter })
     host.answered(key, (answer as Partial<Answer>).structuredOutputText)
     return answer

@@ -83,7 +83,8 @@ export class CallRequest implements RequestFacts {
 
   describe(): RequestNote {
     const [words, instructions] = [wordsOf(this.#lastQuestion), wordsOf(this.#instructions)]
-    return { kind: this.#kind, name: this.#name, setup: this.#setup, question: this.#question, words, instructions }
+    const digests = { setup: this.#setup, guidance: safeDigest(this.#instructions), question: this.#question }
+    return { kind: this.#kind, name: this.#name, ...digests, words, instructions }
   }
 }
 

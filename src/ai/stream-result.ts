@@ -1,16 +1,16 @@
 /** The result of a durable `streamText()`. It exists before the SDK's own, and a replay has no other. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { ServerResponse } from 'node:http'
 import * as sdk from 'ai'
 import { type CallInterest, promiseOfCall } from '../messaging/call-interest.ts'
 import type { PartLog } from './part-log.ts'
-import { type Contexts, RESULT_MEMBERS, resultOf, withOutput } from './results.ts'
+import { type Contexts, RESULT_MEMBERS, resultOf } from './results.ts'
 import type { ResultPart, Settings } from './sdk-types.ts'
 import type { Summary } from './transcript.ts'
 
 type UiOptions = sdk.UIMessageStreamOptions<sdk.UIMessage>
 type UiResponseOptions = UiOptions & Omit<Parameters<typeof sdk.createUIMessageStreamResponse>[0], 'stream'>
+type ServerResponse = Parameters<typeof sdk.pipeTextStreamToResponse>[0]['response']
 type Stream<T> = sdk.AsyncIterableStream<T>
 interface ParsedPart {
   readonly part: ResultPart
@@ -22,6 +22,7 @@ export interface StreamSource {
   readonly settings: Contexts & Pick<Settings, 'tools'>
   /** Resolves once the unit is stored. */
   summary(): Promise<Summary>
+  withOutput(result: ReturnType<typeof resultOf>, summary: Summary): Promise<object>
   /** Runs a callback of the handler once in its job. */
   once(name: string, callback: () => unknown): Promise<unknown>
 }
@@ -57,8 +58,8 @@ export class StreamResult {
   }
 
   get output(): Promise<unknown> {
-    const { summary, settings } = this.#source
-    return this.#promise(async (result) => Reflect.get(await withOutput(result, await summary(), settings), '_output'))
+    const { summary, withOutput } = this.#source
+    return this.#promise(async (result) => Reflect.get(await withOutput(result, await summary()), '_output'))
   }
 
   consumeStream({ onError }: { onError?: (error: unknown) => void } = {}): Promise<void> {

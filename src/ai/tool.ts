@@ -20,6 +20,8 @@ export interface ToolHost extends PaidSteps {
   fail(error: unknown): void
   /** Gets the id of the call for each value of a generator. */
   readonly yielded: string[]
+  /** Gets the id of each call that has its outcome. */
+  readonly finishedTools: string[]
   /** Undefined if the tool may begin now. */
   whenShown(toolCallId: string): Promise<void> | undefined
 }
@@ -97,6 +99,7 @@ export function durableTool(name: string, tool: Tool, host: ToolHost, callbacks:
       host.fail(error)
       throw error
     }
+    host.finishedTools.push(given.toolCallId)
     if ('encoded' in outcome) throw decodeStepError(outcome.encoded)
     return outcome.output
   }

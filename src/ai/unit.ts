@@ -1,11 +1,12 @@
 /** Runs one call of `generateText()`, `streamText()` or an agent as one step. */
 
 import type { GenerateTextResult, StreamTextResult, ToolSet } from 'ai'
-import { propertyOf, toRemoteShape } from '../../protocols/errors.ts'
+import { MeshError, propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import { handled } from '../base/deadline.ts'
 import { transientOf } from '../delivery/transient-error.ts'
 import { AI_FACTS, type AiFacts, type StepContext, type UnitFacts, type UnitHost } from '../messaging/step.ts'
-import { Conversation, FREE } from './conversation.ts'
+import { optionsOf } from './callbacks.ts'
+import { Conversation } from './conversation.ts'
 import { PartLog } from './part-log.ts'
 import { CallRequest } from './request.ts'
 import { dataOf, resultOf, withOutput } from './results.ts'
@@ -21,6 +22,13 @@ type Work = (conversation: Conversation) => Promise<Summary>
 /** The host of a `ctx` that knows no units, such as a test double. */
 const NO_HOST: UnitHost = { step: undefined, isOnlyReplayed: false, report() {} }
 
+const failures = new WeakMap<object, { readonly error: unknown }>()
+
+/** The failure of a call in this run of a handler, unless another call has begun since. */
+export function latestFailureOf(ctx: object): { readonly error: unknown } | undefined {
+  return failures.get(ctx)
+}
+
 /** Invariant: every attempt builds the result from the stored transcript, and a replay does not call the SDK. */
 export class Unit implements UnitFacts {
   isStopped = false
@@ -28,6 +36,8 @@ export class Unit implements UnitFacts {
   readonly #options: DurableOptions
   readonly #given: Settings
   #host = NO_HOST
+  /** The name that its own request gives it. */
+  #stepName = ''
   #conversation: Conversation | undefined
   #log: PartLog | undefined
   #stream: StreamResult | undefined
@@ -51,7 +61,7 @@ export class Unit implements UnitFacts {
     return handled(
       stored.then((transcript) => {
         const summary = unpack(transcript, 'summary')!
-        return withOutput(resultOf(summary, this.#given), summary, this.#given)
+        return this.#withOutput(resultOf(summary, this.#given), summary)
       })
     )
   }
@@ -82,11 +92,12 @@ export class Unit implements UnitFacts {
     this.#stream = new StreamResult({
       log,
       settings: this.#given,
+      withOutput: (result, summary) => this.#withOutput(result, summary),
       summary: () => (summary ??= stored.then((transcript) => unpack(transcript, 'summary')!)),
       once: async (name, callback) => {
         const { step } = this.#host
         return step
-          ? this.#ctx.step(`${name} of ${step.ownName}`, async () => void (await callback()), FREE)
+          ? this.#ctx.step(`${name} of ${step.ownName}`, async () => void (await callback()), optionsOf(name))
           : callback()
       }
     })
@@ -127,13 +138,21 @@ export class Unit implements UnitFacts {
     const facts: AiFacts = { request, unit: this, endsAtUndo: true, isFree: true }
     const run = (context?: StepContext): Promise<StoredTranscript> =>
       this.#run(work, context?.signal ?? this.#ctx.signal)
-    return (await this.#ctx.step(request.stepName, run, { [AI_FACTS]: facts } as object)) as StoredTranscript
+    failures.delete(this.#ctx)
+    try {
+      return (await this.#ctx.step((this.#stepName = request.stepName), run, {
+        [AI_FACTS]: facts
+      } as object)) as StoredTranscript
+    } catch (error) {
+      if (!this.isStopped) failures.set(this.#ctx, { error })
+      throw error
+    }
   }
 
   /** `ended` is aborted when the job needs the call no longer. */
   async #run(work: Work, ended: AbortSignal): Promise<StoredTranscript> {
     const conversation = (this.#conversation = new Conversation(this.#ctx, this.#options, this.#host, this.#log))
-    const unfollow = this.#followSignal(conversation, ended)
+    const unfollow = this.#followSignals(conversation, ended)
     try {
       const summary = await work(conversation).finally(() => conversation.throwIfFailed())
       return packTranscript({ parts: this.#log?.joined(), summary })
@@ -149,22 +168,41 @@ export class Unit implements UnitFacts {
     }
   }
 
-  /** The steps follow `ctx.signal` anyway. As a stop, it would show a handover to the handler. */
-  #followSignal(conversation: Conversation, ended: AbortSignal): () => void {
-    const { abortSignal: signal } = this.#given
+  /** A call within a tool also stops with the call around that tool. */
+  #followSignals(conversation: Conversation, ended: AbortSignal): () => void {
     const own = this.#ctx.signal
-    if (signal === undefined || signal === own || (this.#host.isOnlyReplayed && !conversation.isFlat)) return () => {}
+    const { step, isOnlyReplayed } = this.#host
+    const signals = [this.#given.abortSignal, step?.stop].filter((signal) => signal !== undefined)
+    if (isOnlyReplayed && step !== undefined) return () => {}
     const stop = (): void => {
-      if (!own.aborted || signal.reason !== own.reason) conversation.stop(signal.reason)
+      // The steps follow `ctx.signal` anyway. As a stop, it would show a handover to the handler.
+      const signal = signals.find(({ aborted, reason }) => aborted && (!own.aborted || reason !== own.reason))
+      if (signal !== undefined) conversation.stop(signal.reason)
     }
     const unfollow = (): void => {
-      signal.removeEventListener('abort', stop)
-      ended.removeEventListener('abort', unfollow)
+      for (const signal of signals) signal.removeEventListener('abort', stop)
+      ended.removeEventListener('abort', onEnded)
     }
-    if (signal.aborted) stop()
-    signal.addEventListener('abort', stop)
-    ended.addEventListener('abort', unfollow)
+    const onEnded = (): void => {
+      if (step?.stop?.aborted) stop()
+      unfollow()
+    }
+    stop()
+    for (const signal of signals) signal.addEventListener('abort', stop)
+    ended.addEventListener('abort', onEnded)
     return unfollow
+  }
+
+  async #withOutput(result: Generated, summary: Summary): Promise<Generated> {
+    try {
+      return await withOutput(result, summary, this.#given)
+    } catch (cause) {
+      const stored = this.#host.step?.ownName
+      if (stored === undefined || stored.startsWith(this.#stepName)) throw cause
+      const problem = `The stored answer of "${stored}" does not fit the call's changed output.`
+      const advice = 'Let the schema accept earlier answers, or give the call a new name, and then retry the job.'
+      throw new MeshError('ERR_REPLAY_DIVERGED', `${problem} ${advice}`, { cause })
+    }
   }
 
   /** A replay does not call an agent's `prepareCall`, so it lacks an `output` that this has chosen. */

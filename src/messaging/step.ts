@@ -54,7 +54,9 @@ export interface StepOptions<Value = never> {
 export const AI_FACTS: unique symbol = Symbol.for('phoenix-mesh.ai-facts')
 
 /** What `durable()` knows about one of its steps. */
-export type AiFacts = Partial<Pick<Step, 'model' | 'request' | 'unit' | 'stop' | 'endsAtUndo' | 'isFree'>>
+export type AiFacts = Partial<
+  Pick<Step, 'model' | 'request' | 'unit' | 'stop' | 'endsAtUndo' | 'isFree' | 'followsTools'>
+>
 
 /** A step with these facts is named after its request, and may take the place of a stored one with another request. */
 export interface RequestFacts {
@@ -84,7 +86,7 @@ export interface UnitFacts {
 
 export interface UnitHost {
   /** The unit's step. Undefined in a job that 0.4.0 has begun, where the function runs without one. */
-  readonly step: Pick<Step, 'ownName' | 'run' | 'hasThrown'> | undefined
+  readonly step: Pick<Step, 'ownName' | 'run' | 'hasThrown' | 'stop'> | undefined
   /** The run only seeks the `undo` functions of its job. */
   readonly isOnlyReplayed: boolean
   report(error: MeshError): void
@@ -155,6 +157,8 @@ export class Step {
   endsAtUndo: boolean | undefined
   /** It uses no resource, so neither a quota nor a budget holds it. */
   isFree = false
+  /** Within its unit, it comes after every tool that has begun so far. */
+  followsTools = false
   undo: ((value: unknown, context: StepContext) => unknown) | undefined
   /** For an undo: the positions of its step, and of that step's outer steps. */
   undoes: readonly number[] | undefined

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
-import { isStepCount } from 'ai'
+import { isStepCount, Output } from 'ai'
 import pLimit from 'p-limit'
+import { z } from 'zod'
+import { durable } from '../../src/ai/index.ts'
 import { MODES } from './kit.ts'
 import { answerOf, call, chatMesh, mockModel, numberingModel, outage, text, toolOf } from './simulated.ts'
 
@@ -39,6 +41,7 @@ for (const mode of MODES) {
       'new instructions': () => ({ instructions: 'Answer in rhymes.' }),
       'an edited prompt': () => ({ prompt: 'Write a short post about tea.' }),
       'another model and tools': () => ({ model: { ...model, modelId: 'larger' }, tools: { search: toolOf(() => 1) } }),
+      'a longer prompt': () => ({ prompt: `${QUESTION}. Name your sources, and end with one short question.` }),
       'a name': () => ({ name: 'draft', temperature: 0 })
     }
     for (const [title, edit] of Object.entries(EDITS))
@@ -69,20 +72,20 @@ for (const mode of MODES) {
       'another question': (ctx) => ask(ctx, { prompt: 'Translate this' }),
       'the other function': (ctx) => answerOf(ctx, MODES.find((other) => other !== mode)!, { model, prompt: QUESTION }),
       'an edit with a new step after it': async (ctx) => {
-        const draft = await ask(ctx, { instructions: 'Be brief.' })
+        const draft = await ask(ctx, { temperature: 0 })
         return (await ctx.step('count', () => 1)) && draft
       }
     }
     for (const [title, draftOf] of Object.entries(UNCLEAR))
       it(`fails with advice, also in a retry, and succeeds once the code is restored: ${title}`, async () => {
         await change(editor(ask), editor(draftOf))
-        assert.match((await kit.failure()).message, /unclear whether that is the same call.*durable\(ctx, \{ name \}\)/)
+        assert.match((await kit.failure()).message, /unclear whether that is the same call.*estore the earlier code/)
         await kit.jobs.retry('worker', 'job')
         assert.equal((await kit.failure()).code, 'ERR_REPLAY_DIVERGED')
         await kit.deploy(editor(ask))
         await kit.jobs.retry('worker', 'job')
         await kit.result()
-        assert.deepEqual([effects, model.requests.length], [PUBLISHED, 2])
+        assert.deepEqual([effects, model.requests.length], [PUBLISHED, title.startsWith('an edit') ? 1 : 2])
       })
 
     for (const use of ['nothing', 'a step', 'a verdict'])
@@ -114,6 +117,106 @@ for (const mode of MODES) {
       )
       assert.equal((await kit.failure()).code, 'ERR_REPLAY_DIVERGED')
       assert.deepEqual(effects, [`show ${post}: 2`])
+    })
+
+    for (const remedy of [{}, { name: 'draft', instructions: 'Answer in rhymes.' }])
+      it(`publishes the shown draft after a failure, although a new step had used another: ${Object.keys(remedy)}`, async () => {
+        const version = (settings: object) => async (ctx) => {
+          const draft = await ask(ctx, settings)
+          const rendered = await ctx.step('render', () => `<${draft}>`)
+          await editor(() => rendered)(ctx)
+        }
+        await change(editor(ask), version({ instructions: 'Answer in rhymes.' }))
+        assert.match((await kit.failure()).message, /other instructions.*durable\(ctx, \{ name \}\)/)
+        await kit.deploy(version(remedy))
+        await kit.jobs.retry('worker', 'job')
+        await kit.result()
+        assert.deepEqual(effects, [PUBLISHED[0], `publish <${QUESTION}: 1>`])
+      })
+
+    for (const between of ['nothing', 'a step'])
+      it(`gives no call the answer of a removed one with its question, and ${between} between them`, async () => {
+        const before = async (ctx) => {
+          await ask(ctx, { instructions: 'Is this allowed?' })
+          if (between === 'a step') await ctx.step('log', () => {})
+          return await ask(ctx, { instructions: 'Be brief.' })
+        }
+        await change(
+          editor(before),
+          editor((ctx) => ask(ctx, { instructions: 'Be brief.', temperature: 0 }))
+        )
+        assert.equal((await kit.failure()).code, 'ERR_REPLAY_DIVERGED')
+        assert.deepEqual([effects, model.requests.length], [[`show ${QUESTION}: 2`], 2])
+      })
+
+    for (const way of ['in parallel', 'in turn'])
+      it(`tells reordered calls with one question apart by their instructions: ${way}`, async () => {
+        const version = (languages: string[], temperature: number) =>
+          editor(async (ctx) => {
+            const into = async (language: string) =>
+              `${language}=${await ask(ctx, { instructions: `Translate it into ${language}.`, temperature })}`
+            return (
+              await (way === 'in turn' ? Array.fromAsync(languages, into) : Promise.all(languages.map(into)))
+            ).sort()
+          })
+        await change(version(['French', 'German'], 0), version(['German', 'French'], 1))
+        await kit.result()
+        assert.deepEqual([effects[1], model.requests.length], [effects[0]!.replace('show', 'publish'), 2])
+      })
+
+    const BREAKING = {
+      'a tool that has run is renamed': (buy) => ({ tools: { order: buy } }),
+      'its schema rejects the stored input': (buy) => ({
+        tools: { buy: { ...buy, inputSchema: z.object({ id: z.string() }) } }
+      }),
+      'it calls the other function': () => ({ mode: MODES.find((other) => other !== mode) })
+    }
+    for (const [title, changed] of Object.entries(BREAKING))
+      it(`fails before it charges again, also with a name, if ${title}`, async () => {
+        model = mockModel(({ prompt }, count) => [
+          prompt.length > 3 ? text('Done.') : call(prompt.length > 1 ? 'confirm' : 'buy', count)
+        ])
+        const buy = toolOf(() => effects.push('charge'))
+        const version =
+          ({ tools = { buy }, ...rest }) =>
+          (ctx) => {
+            const confirm = toolOf(() => ctx.waitFor('approve'))
+            return answerOf(ctx, rest.mode ?? mode, {
+              model,
+              name: 'shop',
+              prompt: QUESTION,
+              tools: { ...tools, confirm }
+            })
+          }
+        await change(version({}), version(changed(buy)))
+        assert.equal((await kit.failure()).code, 'ERR_REPLAY_DIVERGED')
+        await kit.deploy(version({}))
+        await kit.jobs.retry('worker', 'job')
+        assert.deepEqual([await kit.result(), effects], ['Done.', ['charge']])
+      })
+
+    it('fails before it saves a turn again whose question is unlike the stored one', async () => {
+      const chat = (wrap) => async (ctx) => {
+        for (;;)
+          await ask(ctx, { prompt: wrap((await ctx.waitFor('message')).data), onEnd: () => effects.push('save') })
+      }
+      await kit.start(chat(String))
+      for (const message of ['hello', 'thanks']) await kit.notify('message', message)
+      await kit.parked()
+      await kit.deploy(chat(btoa))
+      await kit.notify('message', 'bye')
+      assert.deepEqual([(await kit.failure()).code, effects], ['ERR_REPLAY_DIVERGED', ['save', 'save']])
+    })
+
+    it('says that a stored answer does not fit a changed schema', async () => {
+      model = mockModel(() => [text('{"title": "Tea"}')])
+      const version = (shape) =>
+        editor(async (ctx) => {
+          const output = Output.object({ schema: z.object(shape) })
+          return await (await durable(ctx, { name: 'post' })[`${mode}Text`]({ model, prompt: QUESTION, output })).output
+        })
+      await change(version({ title: z.string() }), version({ title: z.string(), tags: z.string() }), { maxRetries: 0 })
+      assert.match((await kit.failure()).message, /stored answer of ".*" does not fit/)
     })
 
     it('lets a deployment remove one call and add another after the wait', async () => {

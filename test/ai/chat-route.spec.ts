@@ -10,8 +10,8 @@ import {
 } from 'ai'
 import fc from 'fast-check'
 import { z } from 'zod'
-import { chunksOf, messageOf } from '../../src/ai/chat-messages.ts'
-import { ChatScreen } from '../../src/ai/chat-screen.ts'
+import { chunksOf, messageOf } from '../../src/ai/chat/messages.ts'
+import { ChatScreen } from '../../src/ai/chat/screen.ts'
 import { chatRoute, chatTurn } from '../../src/ai/index.ts'
 import type { Context } from '../../src/index.ts'
 import { until } from '../kit/until.ts'
@@ -401,6 +401,15 @@ describe('a chat route', () => {
       await tab.ends('a', 'Whole.')
       await assertSaved(app, tab)
       assert.match(JSON.stringify((await app.latest()).history), /AI_APICallError/)
+    })
+
+    it('asks for a reload instead of repeating streams that were merged while both ran', () => {
+      const screen = new ChatScreen()
+      const [start, finish] = [{ type: 'start-step' }, { type: 'finish-step' }] as const
+      const delta = (id: string) => ({ type: 'text-delta', id, delta: id }) as const
+      for (const chunk of [start, delta('a'), start, delta('b'), finish, finish]) screen.add(chunk)
+      screen.restart()
+      assert.match(JSON.stringify(screen.add(start)), /Reload/)
     })
 
     it('asks for a reload if a retry changes an earlier round', async () => {

@@ -8,7 +8,7 @@ import type { Receiver } from '../../src/index.ts'
 import { alwaysReplayed } from '../jobs/replay/kit.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { until } from '../kit/until.ts'
-import { NEVER, useJobs } from './kit.ts'
+import { NEVER, researcher, searchTool, useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
 
 const HANDLERS = fences(readRepositoryFile('docs/ai.md'))
@@ -28,7 +28,7 @@ describe('the handlers of docs/ai.md', () => {
   it('are all run here', () => {
     assert.deepEqual(
       HANDLERS.map(({ text }) => text.split(' ')[1]),
-      ['write', 'reply', 'stoppable', 'sell', 'advise', 'summarise']
+      ['write', 'reply', 'stoppable', 'steered', 'sell', 'advise', 'summarise']
     )
   })
 
@@ -56,6 +56,19 @@ describe('the handlers of docs/ai.md', () => {
     await node().jobs.notify(job.agent, job.id, 'stop')
     assert.equal(await job.result(), 'Try ')
     await until('the abort', () => provider.requests[0]!.isAborted)
+  })
+
+  it('steer a loop, and give a message to the same round in a retry', async () => {
+    const plan = researcher(['a'], ['b'])
+    await using provider = await mockProvider((request) => (request.number === 3 ? { status: 503 } : plan(request)))
+    const tools = searchTool(async (query) => {
+      if (query === 'a') await node().jobs.notify(job.agent, job.id, 'steer', 'Only green tea.')
+      return `page ${query}`
+    })
+    const job = await run(handler('steered', { model: provider.models.chat, tools }))
+    await job.result()
+    assert.match(provider.requests[1]!.body, /page a.*Only green tea/)
+    assert.equal(provider.requests[3]!.body, provider.requests[2]!.body)
   })
 
   it('make only the approved one of two parallel charges', async () => {

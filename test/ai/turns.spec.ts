@@ -207,6 +207,25 @@ describe('the turns of a durable chat', () => {
       )
     })
 
+  it('show followers all the text of a stopped answer', async () => {
+    await kit.start(async (ctx) => {
+      const settings = {
+        model: mockModel(
+          () => [text('tea '.repeat(999))],
+          () => kit.mesh.sleep(5)
+        ),
+        prompt: 'tea',
+        abortSignal: stopSignal(ctx)
+      }
+      await Array.fromAsync(durable(ctx).streamText(settings).textStream, (delta) => effects.push(delta)).catch(
+        () => {}
+      )
+    })
+    await streamed()
+    await kit.notify('stop')
+    assert.equal((await kit.shown()).join(''), effects.join(''))
+  })
+
   it('ask again after a signal that has timed out', async () => {
     const model = numberingModel(pause)
     await kit.start((ctx) => {
@@ -236,6 +255,20 @@ describe('the turns of a durable chat', () => {
     const shown = await kit.shown()
     assert.deepEqual([shown.map(({ delta }) => delta).join(''), shown.at(-1).type], ['1 2 3 4 5 6 7 8 ', 'abort'])
     assert.deepEqual(effects, [[true, '1 2 3 4 5 6 7 8 ']])
+  })
+
+  it('stop the call within a tool with the call around it', async () => {
+    await kit.start((ctx) => {
+      const ask = toolOf(async () => {
+        const { stream } = durable(ctx).streamText({ model: mockModel(() => [text('a b c d ')], pause), prompt: 'tea' })
+        effects.push((await Array.fromAsync(toUIMessageStream({ stream }))).at(-1)!.type)
+      })
+      const settings = { model: numberingModel(), prompt: 'tea', tools: { ask }, abortSignal: stopSignal(ctx) }
+      return answerOf(ctx, 'generate', settings).catch(({ name }) => name)
+    })
+    await streamed()
+    await kit.notify('stop')
+    assert.deepEqual([await kit.result(2_000), effects], ['AbortError', ['abort']])
   })
 
   it('show smoothed text once around an approval', async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { APICallError } from 'ai'
 import { call, mockModel, numberingModel, text, toolOf } from '../ai/simulated.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
@@ -107,6 +108,27 @@ needs('git', 'tar').describe('calls of the AI SDK beside nodes of 0.4.0 [slow]',
       })
     }
 
+    it('do not repeat an open tool if the upgrade edits the instructions', async () => {
+      await using mesh = await deployments(CURRENT)
+      const handler =
+        (instructions: string) =>
+        (ctx, ask, { did }) => {
+          const confirm = toolOf(async () => {
+            await ctx.step('ask', () => did('ask'))
+            return ctx.waitFor('confirmed')
+          })
+          return ask({ instructions, tools: { confirm } })
+        }
+      await mesh.deploy(released, handler('Be brief.'))
+      await mesh.begin('confirmed')
+      await mesh.deploy(CURRENT, handler('Be thorough.'))
+      await mesh.each(async (id) => {
+        const outcome = await mesh.finish('confirmed', id).catch(({ code }) => code)
+        if (outcome !== 'ERR_REPLAY_DIVERGED') assert.equal(outcome, `${id}: 2`)
+        assert.deepEqual(mesh.effects(id), ['ask'])
+      })
+    })
+
     it('find the running child of a tool', async () => {
       await using mesh = await deployments(CURRENT)
       const done = Promise.withResolvers<string>()
@@ -149,24 +171,27 @@ needs('git', 'tar').describe('calls of the AI SDK beside nodes of 0.4.0 [slow]',
       })
     }
 
-    it('keep a caught failure, and the answer of its fallback', async () => {
-      await using mesh = await deployments(CURRENT)
-      const broken = mockModel(() => [Object.assign(new Error('The prompt is refused.'), { status: 400 })])
-      const handler = async (ctx, ask) => {
-        const draft = await ask({ model: broken }).catch(() => ask())
-        await ctx.waitFor('approved')
-        return draft
-      }
-      await mesh.deploy(released, handler)
-      await mesh.begin('approved')
-      await mesh.deploy(CURRENT, handler)
-      const results = await mesh.each((id) => mesh.finish('approved', id))
-      assert.deepEqual(
-        results,
-        IDS.map((id) => `${id}: 1`)
-      )
-      assert.equal(broken.requests.length, IDS.length)
-    })
+    for (const fallback of ['model', 'text']) {
+      it(`keep a caught failure, and the ${fallback} that has replaced its answer`, async () => {
+        await using mesh = await deployments(CURRENT)
+        const refusal = { message: 'The prompt is refused.', url: '', requestBodyValues: {}, statusCode: 400 }
+        const broken = mockModel(() => [new APICallError(refusal)])
+        const handler = async (ctx, ask) => {
+          const draft = await ask({ model: broken }).catch(() => (fallback === 'model' ? ask() : 'none'))
+          await ctx.waitFor('approved')
+          return draft
+        }
+        await mesh.deploy(released, handler)
+        await mesh.begin('approved')
+        await mesh.deploy(CURRENT, handler)
+        const results = await mesh.each((id) => mesh.finish('approved', id))
+        assert.deepEqual(
+          results,
+          IDS.map((id) => (fallback === 'model' ? `${id}: 1` : 'none'))
+        )
+        assert.equal(broken.requests.length, IDS.length)
+      })
+    }
 
     it('continue a chat on workers of both releases', async () => {
       await using mesh = await deployments(CURRENT)

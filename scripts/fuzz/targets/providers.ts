@@ -5,9 +5,11 @@ import { AISDKError } from 'ai'
 import { parsePlain } from '../../../protocols/envelope/json/json.ts'
 import { RETRY_ADVICE } from '../../../protocols/jobs/retry-advice.ts'
 import { decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
+import { splitParts } from '../../../src/ai/deltas.ts'
 import { digest } from '../../../src/ai/digest.ts'
 import { Recording } from '../../../src/ai/recording.ts'
 import type { StreamPart } from '../../../src/ai/sdk-types.ts'
+import { packTranscript, unpack } from '../../../src/ai/transcript.ts'
 import { adviceFor, isRateLimit } from '../../../src/delivery/transient-error.ts'
 import { decodeStepError, encodeStepError } from '../../../src/jobs/worker/step-error.ts'
 import { decodeStepValue, encodeStepValue } from '../../../src/jobs/worker/step-value.ts'
@@ -77,10 +79,8 @@ const PARTS: readonly StreamPart[] = [
 
 /** Each byte is a part. The first attempt and a replay must both give the SDK all the content, once and in order. */
 function checkStream(input: Uint8Array): void {
-  const contentOf = (parts: readonly StreamPart[]): string[] =>
-    parts
-      .filter(({ type }) => type !== 'ping')
-      .flatMap((part) => ('delta' in part ? Array.from(part.delta, (char) => part.type + part.id + char) : part.type))
+  const contentOf = (parts: readonly StreamPart[]): StreamPart[] =>
+    splitParts(parts).filter(({ type }) => type !== 'ping')
   const parts = Array.from(input.subarray(0, 32), (byte) => PARTS[byte % PARTS.length]!)
   const recording = new Recording()
   const live = parts.filter((part) => recording.add(part))
@@ -94,6 +94,13 @@ function checkStream(input: Uint8Array): void {
 function checkDigest(input: Uint8Array): void {
   const value = parsePlain(input)
   assert.equal(digest(stored(value)), digest(value))
+}
+
+/** A tool's result may look like a marker of the transcript that stores it. */
+function checkTranscript(input: Uint8Array): void {
+  const value = stored(parsePlain(input))
+  const parts = [value, { '\0': value }, { '\0': ['text', 0] }, JSON.stringify(value)?.repeat(8)] as never[]
+  assert.deepEqual(unpack(stored(packTranscript({ parts })), 'parts'), stored(parts))
 }
 
 export const providers: readonly Target[] = [
@@ -118,6 +125,12 @@ export const providers: readonly Target[] = [
     name: 'provider request digest',
     read: checkDigest,
     inputs: [Buffer.from('{"b":["\\ud83d",-0,1.5,12345678901234567890],"a":{"toJSON":null,"\\u00e9":true}}')],
+    codes: ['ERR_MALFORMED', 'ERR_UNREPRESENTABLE']
+  }),
+  target({
+    name: 'transcript of a model call',
+    read: checkTranscript,
+    inputs: [Buffer.from('{"a":[{"\\u0000":["url","x"]},null],"__proto__":{"b":1.5}}')],
     codes: ['ERR_MALFORMED', 'ERR_UNREPRESENTABLE']
   })
 ]

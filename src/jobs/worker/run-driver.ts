@@ -201,6 +201,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       (call.onExpiry = () => this.send({ kind: 'expired', call, error: expiry.reason }))
     )
     this.#acted({ kind: 'called', call })
+    if (stop?.aborted) call.onStop!()
     if (this.#loaded === undefined && call.isOpen) this.load().catch(() => {})
     return call.promised.promise
   }

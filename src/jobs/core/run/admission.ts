@@ -9,7 +9,7 @@ import type { Execution } from './execution.ts'
 import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
-import type { Requests } from './requests.ts'
+import type { Requests } from './requests/requests.ts'
 import { type Run, TIMER_LEAD_MS } from './run.ts'
 import type { SlowReplays } from './slow-replays.ts'
 import type { Turns } from './turns.ts'
@@ -325,7 +325,8 @@ export class Admission {
   }
 
   #begin(call: Call): void {
-    if (call.kind === 'wait') this.#parts.waitFlow.open(call)
+    if (call.stopped !== undefined) this.#parts.delivery.finish(call, call.stopped)
+    else if (call.kind === 'wait') this.#parts.waitFlow.open(call)
     else if (this.#run.calls.size === 1) this.#parts.execution.begin(call)
     else {
       // The calls that were made together with this one first add their notes and races.

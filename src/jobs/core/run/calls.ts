@@ -102,8 +102,8 @@ export class Call {
   /** A `void` call's function has seen the end of the attempt. A call has `lost` if its handler succeeded without it. */
   standing: 'counts' | 'void' | 'lost' = 'counts'
   abort: Abort | undefined
-  /** The signal of its model call has aborted its function. */
-  isStopped = false
+  /** Set once its model call is stopped. It then gets this error, unless it is stored or running. */
+  stopped: { readonly error: unknown } | undefined
   /** It is among the active calls of its tree. */
   isCounted = false
 

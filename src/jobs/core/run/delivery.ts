@@ -171,9 +171,10 @@ export class Delivery {
   /** Ends a call that has not begun, or only waits. A running step gets the signal, and its outcome is stored as usual. */
   stop(call: Call, error: unknown): void {
     if (!call.isOpen || call.outcome !== undefined || call.abort !== undefined) return
-    call.isStopped = true
+    call.stopped = { error }
     this.#run.emit({ kind: 'abort-signal', call, error })
-    if (!call.isRunning && call.awaits !== 'move' && call.awaits !== 'end') this.finish(call, { error })
+    const { isRunning, awaits } = call
+    if (!isRunning && awaits !== 'admission' && awaits !== 'move' && awaits !== 'end') this.finish(call, call.stopped)
   }
 
   /** Closes the call once its caller may continue. A handler that has succeeded must not go on with a lost call. */

@@ -9,7 +9,7 @@ import type { Grant } from './events.ts'
 import type { LateValues } from './late-values.ts'
 import { Order } from './order.ts'
 import type { Recorder } from './recorder.ts'
-import type { Requests } from './requests.ts'
+import type { Requests } from './requests/requests.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
 import type { SlowReplays } from './slow-replays.ts'
@@ -163,7 +163,7 @@ export class Execution {
     // The leader learns from this report which steps a used-up limit has to hold.
     if (call.meter?.hasUnestimated) this.#run.mustAsk ||= this.#run.sendsCorrections
     if (call.state === 'executing' || call.awaits === 'child') this.record(call, result)
-    else if (call.abort === undefined && call.isOpen && !call.isStopped) {
+    else if (call.abort === undefined && call.isOpen && !call.stopped) {
       call.result = result
       if (call.awaits === 'earlier-children') this.#turns.ready(call.turns.at(-1))
     }
@@ -184,7 +184,7 @@ export class Execution {
     else {
       const diverged =
         this.#divergenceWithin(call, result) ??
-        (call.inner && this.#requests.onEnded(call.inner, 'value' in result)) ??
+        (call.inner && this.#requests.onEnded(call.inner, 'value' in result, call.spec.unit !== undefined)) ??
         (call.inner && this.#slowReplays.onEnded(call.inner, 'value' in result ? 'returned' : 'failed'))
       if (diverged === 'discarded') run.await(call, 'end')
       else if (diverged !== undefined) this.#delivery.refuse(call, diverged)
@@ -251,7 +251,7 @@ export class Execution {
     if (call.spec.retries > 0) call.failures++
     const time = Math.ceil(run.env.wallTime())
     const delay =
-      call.spec.retries === 0 || call.isStopped || run.isFinal(error)
+      call.spec.retries === 0 || call.stopped || run.isFinal(error)
         ? undefined
         : run.env.retryDelay(call.spec, call.failures, error, time)
     if (delay !== undefined) {

@@ -68,6 +68,8 @@ export type NoteKey =
   | `added ${string}`
   /** The outer step with this key, or the handler, has failed or postponed its job after such a call. */
   | `threw ${string}`
+  /** The job has failed, because another call may have replaced the one with this key. */
+  | `unclear ${string}`
   /** A replay has started again for such a call. */
   | 'wrong matches'
   /** The output of the unit with this key, whose error follows. The `ordinal` is 1 if its caller has stopped it. */

@@ -26,6 +26,7 @@ export interface CallSpec {
   readonly unit: Unit | undefined
   readonly endsAtUndo: boolean | undefined
   readonly isFree: boolean
+  readonly followsTools: boolean
   readonly undo: unknown
   readonly undoes: readonly number[] | undefined
   readonly isUndoing: boolean

@@ -1,6 +1,6 @@
 /** The state that the parts of a run's machine share, and the rules that several of them apply. */
 
-import { MeshError } from '../../../../protocols/errors.ts'
+import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import { FLAT_MODEL_STEP } from '../../../../protocols/replicated-jobs/constants.ts'
 import { type Abort, type Awaited, type Call, CallTree } from './calls.ts'
 import type { RunEffect, RunEvent, RunWarning } from './events.ts'
@@ -101,8 +101,12 @@ export class Run {
     const { journal, env } = this
     const isModelCall = ({ name, value, details }: Entry): boolean => {
       const at = name.search(/(?<=^|\/)(generate|stream) /)
+      // A call with a `name` may have left only an error of the SDK.
+      if (at >= 0 && details.kind === 'error' && /^AI_/.test(String(propertyOf(env.decodeError(value), 'name'))))
+        return true
       if (at < 0 || details.kind !== 'value') return at >= 0 && FLAT_MODEL_STEP.test(name.slice(at))
-      return Object.keys(env.decodeValue(value, undefined) ?? {}).join() === 'key,answer'
+      const stored = env.decodeValue(value, undefined)
+      return propertyOf(stored, 'key') !== undefined && propertyOf(stored, 'answer') !== undefined
     }
     if (journal.loaded === 0 || journal.hasRequests || !this.facts.adapter.isInProcess) return false
     return (this.#isFlat ??= journal.within('').some(isModelCall))

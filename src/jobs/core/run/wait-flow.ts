@@ -219,20 +219,7 @@ export class WaitFlow {
    * deployment has given the winner a new call. That may also have removed the later wait, so this has a time limit.
    */
   #mayHaveLost(call: Call): boolean {
-    return this.#run.now < this.#catchUpEnd && (this.#laterWait(call) !== undefined || this.#isUnitBehind)
-  }
-
-  /** Whether a unit is still replaying its rounds. A stop now would leave it with less output than clients have had. */
-  get #isUnitBehind(): boolean {
-    const { calls, journal } = this.#run
-    const isOwed = ({ isReached, isRetried, details }: Entry): boolean =>
-      !isReached && !isRetried && details.kind === 'value'
-    const isBehind = (call: Call): boolean =>
-      call.spec.unit !== undefined && call.outcome === undefined && journal.within(call.spec.name).some(isOwed)
-    if (!journal.hasRequests || calls.active === 0) return false
-    return (
-      calls.all().some(isBehind) && !calls.all().some(({ isRunning, spec }) => isRunning && spec.unit === undefined)
-    )
+    return this.#run.now < this.#catchUpEnd && this.#laterWait(call) !== undefined
   }
 
   /** A wait that was stored after this one, and that the replay may still reach through its running calls. */

@@ -1,10 +1,10 @@
 /** The stored calls of one caller that are named after their requests, and what the job has done with their answers. */
 
-import { FLAT_MODEL_STEP, SHOWN_CHARS, TOOL_STEP } from '../../../../protocols/replicated-jobs/constants.ts'
-import type { RequestNote } from '../../../../protocols/replicated-jobs/messages.ts'
-import type { Scope } from './calls.ts'
-import { type Entry, startOf } from './journal.ts'
-import type { Run } from './run.ts'
+import { FLAT_MODEL_STEP, SHOWN_CHARS, TOOL_STEP } from '../../../../../protocols/replicated-jobs/constants.ts'
+import type { RequestNote } from '../../../../../protocols/replicated-jobs/messages.ts'
+import type { Scope } from '../calls.ts'
+import { type Entry, startOf } from '../journal.ts'
+import type { Run } from '../run.ts'
 
 /** A call of an earlier attempt. */
 export class StoredRequest {
@@ -53,6 +53,16 @@ export class StoredRequest {
     ])
   }
 
+  get hasCallbacks(): boolean {
+    const { name } = this.start
+    return this.#run.journal.within(name).some((nested) => nested.name.startsWith('on', name.length + 1))
+  }
+
+  /** The job has failed, because it was unclear whether a call was this one. */
+  get wasUnclear(): boolean {
+    return this.#run.journal.notes(`unclear ${this.key}`).length > 0
+  }
+
   /** The first call that may have used its answer. */
   get follower(): Entry | undefined {
     return this.#findFollowers().first
@@ -83,7 +93,8 @@ export class StoredRequest {
     const later = this.#run.journal.within(this.#all.scope.name, this.outcome?.position ?? Number.POSITIVE_INFINITY)
     let [first, succeeded]: (Entry | undefined)[] = []
     for (const entry of later) {
-      if (entry.details.kind === 'race' || !this.precedes(entry) || !this.#all.hasEffect(entry)) continue
+      const isVoid = entry.details.kind === 'race' || (entry.details.kind === 'value' && entry.isRetried)
+      if (isVoid || !this.precedes(entry) || !this.#all.hasEffect(entry)) continue
       first ??= entry
       if (entry.details.kind !== 'error') succeeded = entry
       if (succeeded !== undefined) break

@@ -1,6 +1,6 @@
 import type { UIMessage, UIMessageChunk } from 'ai'
-import type { Jobs } from '../jobs/types.ts'
-import type { SendOptions } from '../messaging/types.ts'
+import type { Jobs } from '../../jobs/types.ts'
+import type { SendOptions } from '../../messaging/types.ts'
 
 /** The application's database of conversations. */
 export interface ChatHistory<Message extends UIMessage = UIMessage> {

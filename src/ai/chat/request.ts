@@ -2,7 +2,7 @@
 
 import type { UIMessage } from 'ai'
 import * as v from 'valibot'
-import type { ToolReply } from './chat-messages.ts'
+import type { ToolReply } from './messages.ts'
 
 /** The limit of a job's data. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024

@@ -1,8 +1,9 @@
 /** The handler's side of a chat, in which each turn is a job. */
 
 import type { UIMessage, UIMessageChunk } from 'ai'
-import { invalidOption } from '../base/core/option-errors.ts'
-import { handled } from '../base/deadline.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
+import { handled } from '../../base/deadline.ts'
+import { latestFailureOf } from '../unit.ts'
 import {
   chunksOf,
   closingOf,
@@ -13,8 +14,8 @@ import {
   type TurnData,
   type TurnProgress,
   withTurn
-} from './chat-messages.ts'
-import type { ChatContext, ChatHistory, ChatTurn } from './chat-types.ts'
+} from './messages.ts'
+import type { ChatContext, ChatHistory, ChatTurn } from './types.ts'
 
 const BATCH_MS = 100
 
@@ -85,9 +86,8 @@ async function report(
   for await (const chunk of stream) {
     switch (chunk.type) {
       case 'error':
-        // createUIMessageStream() has replaced the error. If that came from durable(), any step rejects with the original.
-        await ctx.step('stream error', () => Promise.reject(new Error(`The answer failed: ${chunk.errorText}`)))
-        break
+        // createUIMessageStream() has replaced the error, but only the original shows whether it is transient.
+        throw latestFailureOf(ctx)?.error ?? new Error(`The answer failed: ${chunk.errorText}`)
       case 'start':
         // The route has chosen the message's id.
         if (chunk.messageMetadata != null)

@@ -1,10 +1,11 @@
 import type { UIMessageChunk } from 'ai'
-import { deltaOf, OUTDATED } from './chat-messages.ts'
+import { deltaOf, OUTDATED } from './messages.ts'
 
 /** The chunks from one `start-step` to the next, which make up one round of the model. */
 interface Round {
   /** Equal for equal content, however its deltas were split. */
   content: string
+  /** Its text, and the types of its data parts. */
   text: string
 }
 
@@ -20,16 +21,24 @@ export class ChatScreen {
   readonly #shown: Round[] = [emptyRound()]
   /** Set until a new attempt has caught up with the client. */
   #repeat: { index: number; round: Round; chunks: UIMessageChunk[] } | undefined
+  /** The attempt's rounds without a `finish-step`. */
+  #openRounds = 0
+  /** Merged streams have had rounds open at once, and another attempt mixes their chunks in another way. */
+  #hasOverlapped = false
 
   /** A new attempt begins. */
   restart(): void {
+    this.#openRounds = 0
     this.#repeat = { index: 0, round: emptyRound(), chunks: [] }
   }
 
   /** Takes the attempt's next chunk, and returns the chunks to send. */
   add(chunk: UIMessageChunk): UIMessageChunk[] {
     const repeat = this.#repeat
+    this.#openRounds += Number(chunk.type === 'start-step') - Number(chunk.type === 'finish-step')
+    this.#hasOverlapped ||= this.#openRounds > 1
     if (repeat === undefined || chunk.type === 'error') return this.#show([chunk])
+    if (this.#hasOverlapped) return [OUTDATED_CHUNK]
     const shown = this.#shown[repeat.index]!
     const isLast = repeat.index === this.#shown.length - 1
     if (isLast && (chunk.type === 'start-step' || !shown.content.startsWith(repeat.round.content + contentOf(chunk))))
@@ -83,4 +92,5 @@ function extend(round: Round, chunk: UIMessageChunk): void {
   if (chunk.type === 'reset-step') Object.assign(round, emptyRound())
   else round.content += contentOf(chunk)
   if (chunk.type === 'text-delta') round.text += chunk.delta
+  else if ('data' in chunk && !chunk.transient) round.text += `\0${chunk.type}`
 }

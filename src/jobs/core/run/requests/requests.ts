@@ -1,14 +1,16 @@
-/** Keeps the answer of a model call whose request has changed. See "Changed requests" in `README.md`. */
+/** Keeps the answer of a model call whose request has changed. See "Changed requests" in `../README.md`. */
 
-import { MeshError } from '../../../../protocols/errors.ts'
-import type { RequestNote } from '../../../../protocols/replicated-jobs/messages.ts'
-import type { Call, Scope } from './calls.ts'
-import type { Entry, NoteKey } from './journal.ts'
-import { PATIENCE_MS } from './order.ts'
-import type { Recorder } from './recorder.ts'
-import { hasQuestion, isInSeries, type Match, matchRequest } from './request-match.ts'
-import type { Run } from './run.ts'
-import { type StoredRequest, StoredRequests } from './stored-requests.ts'
+import { MeshError } from '../../../../../protocols/errors.ts'
+import { TOOL_STEP } from '../../../../../protocols/replicated-jobs/constants.ts'
+import type { RequestNote } from '../../../../../protocols/replicated-jobs/messages.ts'
+import type { Call, Scope } from '../calls.ts'
+import type { Entry, NoteKey } from '../journal.ts'
+import { PATIENCE_MS } from '../order.ts'
+import type { CallSpec } from '../ports.ts'
+import type { Recorder } from '../recorder.ts'
+import type { Run } from '../run.ts'
+import { hasQuestion, isEdited, isInSeries, isRelated, type Match, matchRequest, sharesTools } from './match.ts'
+import { type StoredRequest, StoredRequests } from './stored.ts'
 
 /** A call that follows I/O waits this many times as long for a parallel branch, which may have the stored request. */
 const SKEW_FACTOR = 10
@@ -30,15 +32,17 @@ interface Adoption extends Match {
 
 /** What this run knows about the calls of one caller. */
 class Caller {
+  readonly spec: CallSpec
   readonly stored: StoredRequests
   readonly adoptions: Map<StoredRequest, Adoption> = new Map()
   readonly unconfirmed: Set<Adoption> = new Set()
-  /** The stored calls that a call with another request may have replaced. */
-  readonly suspects: Set<StoredRequest> = new Set()
+  /** The stored calls that a call with another request may have replaced, each with that call. */
+  readonly suspects: Map<StoredRequest, Call> = new Map()
   /** The unclaimed calls have a note that says so. */
   hasNotedUnreached = false
 
-  constructor(stored: StoredRequests) {
+  constructor(spec: CallSpec, stored: StoredRequests) {
+    this.spec = spec
     this.stored = stored
   }
 }
@@ -50,8 +54,7 @@ class Caller {
 export class Requests {
   readonly #run: Run
   readonly #recorder: Recorder
-  /** A handler is called again within its attempt after a commit's conflict, with a new root but the same scope. */
-  #callers: Map<object, Caller> | undefined
+  #callers: WeakMap<Scope, Caller> | undefined
   #newCalls = 0
   /** The calls that wait may be able to go on. */
   hasNews = false
@@ -66,22 +69,29 @@ export class Requests {
     const { journal, isFlat } = this.#run
     const caller = (isFlat || journal.hasRequests) && !call.isOrphan ? this.#callerOf(call) : undefined
     if (caller === undefined || call.spec.isUndoing) return this.#begin(call, undefined)
+    const isNext = call.isInUnit && call.spec.followsTools && journal.outcomeOf(call.key)?.isRetried !== false
+    const missed = isNext ? this.#missedTool(call.scope) : undefined
+    if (missed !== undefined) return missed
     const exact = call.spec.request && caller.stored.byKey.get(call.key)
     if (exact !== undefined) return this.#onExact(caller, call, exact, isPatient)
     const entry = journal.timerOf(call.key) ?? journal.childOf(call.key) ?? journal.outcomeOf(call.key)
     if (entry !== undefined) return this.#onStored(caller, call, entry, isPatient)
-    return call.spec.request ? this.#onChanged(caller, call, isPatient) : this.#onNew(caller, call, isPatient)
+    if (call.spec.request) return this.#onChanged(caller, call, isPatient)
+    // An unfinished step has no entry of its own, but its nested calls show that it had begun.
+    const [nested] = journal.within(call.spec.name)
+    return nested ? this.#onStored(caller, call, nested, isPatient) : this.#onNew(caller, call, isPatient)
   }
 
   /** The handler, or the function of an outer step, has ended. */
-  onEnded(scope: Scope, hasReturned: boolean): MeshError | 'discarded' | undefined {
-    const caller = this.#callers?.values().find(({ stored }) => stored.scope === scope)
+  onEnded(scope: Scope, hasReturned: boolean, isUnit = false): MeshError | 'discarded' | undefined {
+    if (isUnit && hasReturned) return this.#missedTool(scope)
+    const caller = this.#callers?.get(scope)
     if (this.#run.journal.isUndo) return undefined
     const doubted = caller && doubtedIn(caller)
     if (doubted !== undefined) return this.#onUnconfirmed(caller!, doubted)
     if (!hasReturned) return void this.#noteThrow(scope)
-    const [replaced] = caller?.suspects ?? []
-    return replaced && unclear(replaced)
+    const [replaced] = caller?.suspects.keys() ?? []
+    return replaced && this.#unclear(replaced, caller!.suspects.get(replaced)!)
   }
 
   #noteThrow({ lastUnit: call }: Scope): void {
@@ -91,12 +101,12 @@ export class Requests {
       this.#recorder.note(key, call, {}, false)
   }
 
-  #callerOf({ scope, outer, spec }: Call): Caller {
-    const owner = outer === undefined ? spec.outer! : scope
-    const known = (this.#callers ??= new Map()).get(owner)
-    if (known !== undefined) return known
-    const caller = new Caller(new StoredRequests(this.#run, scope, this.#run.keyOf(spec.outer!.path)))
-    this.#callers.set(owner, caller)
+  /** A handler is called again within its attempt after a commit's conflict, with a new root but the same scope. */
+  #callerOf({ scope, spec }: Call): Caller {
+    const known = (this.#callers ??= new WeakMap()).get(scope)
+    if (known !== undefined && known.spec === spec.outer) return known
+    const caller = new Caller(spec.outer!, new StoredRequests(this.#run, scope, this.#run.keyOf(spec.outer!.path)))
+    this.#callers.set(scope, caller)
     return caller
   }
 
@@ -113,21 +123,25 @@ export class Requests {
     // An earlier run has begun this call in place of the others.
     const isReplaced = (other: StoredRequest): boolean => other.wasUnreachedAt(stored.start.position)
     if (caller.stored.unclaimed.values().some(isReplaced))
-      this.#suspect(caller, stored.note, caller.stored.due().filter(isReplaced))
+      this.#suspect(caller, call, stored.note, caller.stored.due().filter(isReplaced))
     return undefined
   }
 
   #onStored(caller: Caller, call: Call, entry: Entry, isPatient: boolean): Verdict {
     // The items of a loop may come in any order, but all of them come before a wait that has followed them.
     const isDue = (stored: StoredRequest): boolean => call.kind === 'wait' || !isInSeries(stored, caller.stored)
-    const replaced = caller.suspects.values().find((stored) => stored.precedes(entry) && isDue(stored))
+    const replaced = caller.suspects.keys().find((stored) => stored.precedes(entry) && isDue(stored))
     if (replaced !== undefined) {
-      const isReaction = !call.dependsOnTiming && call.follows?.source === 'new' && call.scope.open.size <= 1
-      return isPatient && !isReaction ? PATIENCE_MS : unclear(replaced)
+      const rival = caller.suspects.get(replaced)!
+      const followsRival = call.follows === rival || call.follows?.source === 'new'
+      const isReaction = followsRival && !call.dependsOnTiming && call.scope.open.size <= 1
+      return isPatient && !isReaction ? PATIENCE_MS : this.#unclear(replaced, rival)
     }
-    for (const stored of caller.suspects) if (entry.position < stored.start.position) caller.suspects.delete(stored)
+    for (const stored of caller.suspects.keys())
+      if (entry.position < stored.start.position) caller.suspects.delete(stored)
     for (const adoption of caller.unconfirmed) if (adoption.stored.precedes(entry)) this.#confirm(caller, adoption)
     caller.stored.made(entry)
+    if (entry.details.kind === 'value' && entry.isRetried) this.#noteUnreached(caller, call)
     return undefined
   }
 
@@ -157,10 +171,11 @@ export class Requests {
     const isKnownAsNew = (hasSameQuestion: boolean): boolean =>
       journal.notes('wrong matches').length >= MAX_RESTARTS || journal.notes(addedKey(note, hasSameQuestion)).length > 0
     const isParallel = scope.open.values().some((other) => other !== call && other.spec.request !== undefined)
-    const match = matchRequest({ note, tools, seen, isParallel, isKnownAsNew }, caller.stored, due)
+    const followsWait = call.follows?.kind === 'wait'
+    const match = matchRequest({ note, tools, seen, isParallel, followsWait, isKnownAsNew }, caller.stored, due)
     if (journal.isUndo) {
       // The replay runs no step, so a wrong match can only fail to find an `undo`.
-      const stored = match?.stored ?? due.find((one) => one.tools.some((tool) => tools.includes(tool)))
+      const stored = match?.stored ?? due.find((one) => sharesTools(one, tools))
       if (stored !== undefined) this.#claim(caller, call, stored, false)
       return undefined
     }
@@ -171,15 +186,18 @@ export class Requests {
     if (match === undefined) {
       const abandoned = due.filter((stored) => stored.outcome === undefined && stored.isActedOn)
       if (new Set(abandoned.map(({ start }) => start.details.ordinal)).size >= MAX_ABANDONING_RUNS)
-        return unclear(abandoned[0]!)
-      this.#suspect(caller, note, due)
+        return this.#unclear(abandoned[0]!, call)
+      this.#suspect(caller, call, note, due)
       return this.#onNew(caller, call, isPatient)
     }
     if (isPatient && (match.kind === 'last' || match.kind === 'unclear'))
       return Math.min(Math.ceil(SKEW_FACTOR * gapMs), PATIENCE_MS)
-    if (match.kind === 'unclear') return unclear(match.stored)
+    if (match.kind === 'unclear') return this.#unclear(match.stored, call)
     this.#adopt(caller, { ...match, call, note, newCalls: this.#newCalls })
-    if (!hasQuestion(match.stored, note)) this.#suspect(caller, note, due)
+    // The call may as well be one of the others, if the code has lost the one that it has taken.
+    const isRival = (other: StoredRequest): boolean =>
+      hasQuestion(match.stored, note) ? hasQuestion(other, note) : isRelated(other, note) || due.includes(other)
+    this.#suspect(caller, call, note, [...caller.stored.unclaimed].filter(isRival))
     return undefined
   }
 
@@ -200,7 +218,7 @@ export class Requests {
   }
 
   /** Calls with different names of the user's are different calls. */
-  #suspect(caller: Caller, { name }: RequestNote, due: readonly StoredRequest[]): void {
+  #suspect(caller: Caller, call: Call, { name }: RequestNote, due: readonly StoredRequest[]): void {
     if (this.#run.journal.isUndo) return
     for (const stored of due)
       if (
@@ -208,7 +226,7 @@ export class Requests {
         stored.isActedOn &&
         (stored.note.name ?? name) === (name ?? stored.note.name)
       )
-        caller.suspects.add(stored)
+        caller.suspects.set(stored, call)
   }
 
   // ---- a new call --------------------------------------------------------------------------------------------------
@@ -226,29 +244,34 @@ export class Requests {
     const { spec, key, seen } = call
     if (journal.isUndo) return
     this.#newCalls++
-    if (caller !== undefined && !caller.hasNotedUnreached) {
-      caller.hasNotedUnreached = true
-      for (const stored of caller.stored.unclaimed)
-        if (!stored.wasUnreachedAt(journal.end)) this.#recorder.note(`unreached ${stored.key}`, call, {}, false)
-    }
+    if (caller !== undefined) this.#noteUnreached(caller, call)
     if (spec.request === undefined || run.isFlat || journal.outcomeOf(key) !== undefined) return
     const note: RequestNote = { ...spec.request.describe(), path: spec.path.slice(spec.outer!.path.length) }
     const details = { byteTypes: key, seen, ordinal: journal.loaded }
     this.#recorder.note(`request ${run.keyOf(spec.outer!.path)}`, call, details, false, note)
   }
 
+  #noteUnreached(caller: Caller, call: Call): void {
+    const { journal } = this.#run
+    if (caller.hasNotedUnreached || journal.isUndo) return
+    caller.hasNotedUnreached = true
+    for (const stored of caller.stored.unclaimed)
+      if (!stored.wasUnreachedAt(journal.end)) this.#recorder.note(`unreached ${stored.key}`, call, {}, false)
+  }
+
   // ---- a match that may be wrong -----------------------------------------------------------------------------------
 
-  /** The call may be an added one, or the code after it may have changed too. Running it must not repeat any tool. */
+  /** The call may be an added one, or the code after it may have changed too. A likely edit must not run as a new call. */
   #onUnconfirmed(caller: Caller, adoption: Adoption): MeshError | 'discarded' {
-    const { stored, call } = adoption
-    const repeatsTools = stored.tools.some((tool) => call.spec.request!.tools.includes(tool))
-    return repeatsTools && !isInSeries(stored, caller.stored) ? unclear(stored) : this.#restart(adoption)
+    const { stored, call, note } = adoption
+    const isLikely = sharesTools(stored, call.spec.request!.tools) || (isEdited(stored, note) && !this.#run.isFlat)
+    const mayBeItem = !hasQuestion(stored, note) && isInSeries(stored, caller.stored)
+    return isLikely && !mayBeItem ? this.#unclear(stored, call) : this.#restart(adoption)
   }
 
   /** Another call has come with the request of the stored one. */
   #onRefuted(adoption: Adoption): MeshError | 'discarded' {
-    return this.#newCalls > adoption.newCalls ? unclear(adoption.stored) : this.#restart(adoption)
+    return this.#newCalls > adoption.newCalls ? this.#unclear(adoption.stored, adoption.call) : this.#restart(adoption)
   }
 
   /** The next replay takes the call for a new one. */
@@ -256,13 +279,54 @@ export class Requests {
     const run = this.#run
     if (run.restartsFor !== undefined) return 'discarded'
     const { end } = run.journal
-    if (!run.facts.mayRestart || run.finishing !== undefined) return unclear(stored)
+    if (!run.facts.mayRestart || run.finishing !== undefined) return this.#unclear(stored, call)
     this.#recorder.note(addedKey(note, hasQuestion(stored, note)), call, {})
     this.#recorder.note('wrong matches', call, {})
-    if (run.journal.end < end + 2) return unclear(stored)
+    if (run.journal.end < end + 2) return this.#unclear(stored, call)
     run.restartsFor = stored.start
     run.beginMove(PATIENCE_MS)
     return 'discarded'
+  }
+
+  /** The steps that have followed the `rival` may have used its answer, so a retry runs them again. */
+  #unclear(stored: StoredRequest, rival: Call): MeshError {
+    const { journal } = this.#run
+    const all = this.#callers!.get(rival.scope)!.stored
+    const isTainted = (entry: Entry): boolean => {
+      const { key, name, position, isChild, isRetried, details } = entry
+      const isPlainStep = details.kind === 'value' && !isChild && !details.hasUndo && journal.timerOf(key) === undefined
+      const isOwn = all.ownName(name) !== '' && name.startsWith(all.scope.name) && !all.ownName(name).includes('/')
+      return isPlainStep && isOwn && !isRetried && position > rival.outcome!.position && stored.wasUnreachedAt(position)
+    }
+    const retried = rival.outcome === undefined ? [] : journal.outcomesInOrder().filter(isTainted)
+    this.#recorder.note(`unclear ${stored.key}`, rival, { retried: retried.map(({ position }) => position) })
+    const { kind, question } = rival.spec.request!.describe()
+    const change =
+      kind !== stored.note.kind
+        ? `calls ${kind}()`
+        : question === stored.note.question
+          ? 'has other instructions or settings'
+          : 'asks another question'
+    const problem = `The job has acted on the answer of "${stored.start.name}". Its replay ${change} there, and it is unclear whether that is the same call.`
+    const mayName = kind === stored.note.kind && stored.note.name === undefined && !this.#run.isFlat
+    const advice = mayName
+      ? 'If it is, identify it with durable(ctx, { name }). Otherwise restore the earlier code'
+      : 'Restore the earlier code'
+    return diverged(problem, advice)
+  }
+
+  /** A unit goes on to a new round or to its end. Without a stored result, the model may ask for the same effect again. */
+  #missedTool({ name }: Scope): MeshError | undefined {
+    const { journal } = this.#run
+    const toolOf = (entry: Entry): string | undefined => TOOL_STEP.exec(entry.name.slice(name.length + 1))?.[1]
+    const missed = journal
+      .within(name)
+      .find(
+        (entry) => entry.details.kind === 'value' && !entry.isRetried && toolOf(entry) && !journal.isCalled(entry, name)
+      )
+    if (missed === undefined || journal.isUndo) return undefined
+    const problem = `The unfinished call "${name}" has run the tool "${toolOf(missed)}", but its replay does not get to that result.`
+    return diverged(problem, "Restore the tool, its schema, its approval and the call's stopWhen")
   }
 }
 
@@ -275,9 +339,6 @@ function addedKey({ setup }: RequestNote, hasSameQuestion: boolean): NoteKey {
   return `added ${setup} ${Number(hasSameQuestion)}`
 }
 
-function unclear({ start }: StoredRequest): MeshError {
-  const problem = `The job has acted on the answer of "${start.name}", but its replay makes another request, and it is unclear whether that is the same call.`
-  const advice =
-    'Restore the earlier request, and then retry the job. Its steps are kept. To change a call freely, identify it with durable(ctx, { name }), and read the time and other changing data in a step.'
-  return new MeshError('ERR_REPLAY_DIVERGED', `${problem} ${advice}`)
+function diverged(problem: string, advice: string): MeshError {
+  return new MeshError('ERR_REPLAY_DIVERGED', `${problem} ${advice}, and then retry the job. Its steps are kept.`)
 }

@@ -2,14 +2,14 @@
 
 import type { UIMessage, UIMessageChunk } from 'ai'
 import * as sdk from 'ai'
-import { propertyOf } from '../../protocols/errors.ts'
-import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
-import { digestOf } from '../delivery/sender/ids/digest.ts'
-import type { JobRecord } from '../messaging/job-types.ts'
-import { chunksOf, OUTDATED, STOP, type TurnData, type TurnProgress, withTurn } from './chat-messages.ts'
-import { type ChatRequest, readChatRequest, refusal } from './chat-request.ts'
-import { ChatScreen } from './chat-screen.ts'
-import type { ChatRoute, ChatRouteOptions } from './chat-types.ts'
+import { propertyOf } from '../../../protocols/errors.ts'
+import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
+import { digestOf } from '../../delivery/sender/ids/digest.ts'
+import type { JobRecord } from '../../messaging/job-types.ts'
+import { chunksOf, OUTDATED, STOP, type TurnData, type TurnProgress, withTurn } from './messages.ts'
+import { type ChatRequest, readChatRequest, refusal } from './request.ts'
+import { ChatScreen } from './screen.ts'
+import type { ChatRoute, ChatRouteOptions } from './types.ts'
 
 /** Well below the idle timeouts of proxies, which start at about 30 s. */
 const KEEP_ALIVE_MS = 10_000

@@ -97,7 +97,7 @@ export async function messageOf(chunks: readonly UIMessageChunk[]): Promise<UIMe
 /** The inverse of `messageOf()`, for an assistant's message. */
 export function chunksOf({ id, metadata, parts }: UIMessage): UIMessageChunk[] {
   const chunks = parts.flatMap((part, index): object[] => {
-    if (part.type === 'step-start') return [{ type: 'start-step' }]
+    if (part.type === 'step-start') return [{ type: 'start-step' }, { type: 'finish-step' }]
     if (sdk.isToolUIPart(part)) return toolChunksOf(part)
     if (part.type !== 'text' && part.type !== 'reasoning') return [part]
     const { type, text, state: _, ...fields } = part
