@@ -31,7 +31,11 @@ export function splitParts<Part extends { readonly type: string }>(parts: readon
     const { lengths, ...delta } = part as Delta
     const field = fieldOf(delta)
     let end = 0
-    return lengths!.map((length) => ({ ...delta, [field]: delta[field]!.slice(end, (end += length)) }) as Part)
+    return lengths!.map((length) => {
+      const one: Delta = { ...delta }
+      one[field] = delta[field]!.slice(end, (end += length))
+      return one as Part
+    })
   })
 }
 

@@ -10,22 +10,17 @@ export function digest(...values: unknown[]): string {
   return hexDigestOf(JSON.stringify(canonical(values))).slice(0, DIGEST_CHARS)
 }
 
-/** Incremental hash of a list of digests. If a list extends the previous one, only its new items are hashed. */
+/** Incremental hash of a list of digests. */
 export class ListDigest {
-  #items: readonly string[] = []
-  /** It has read the JSON of `digest()` up to the end of the joined items, which need no escapes. */
-  #hash: Hash | undefined
+  readonly #hash: Hash = createHash('sha256')
 
-  /** Equals `digest(items.join(''), ...values)`. The caller must not change `items` later. */
-  of(items: readonly string[], ...values: unknown[]): string {
-    const end = JSON.stringify(canonical(['', ...values])).slice('["'.length)
-    if (this.#hash === undefined || this.#items.some((item, i) => item !== items[i])) {
-      this.#hash = createHash('sha256').update('["')
-      this.#items = []
-    }
-    this.#hash.update(items.slice(this.#items.length).join(''))
-    this.#items = items
-    return this.#hash.copy().update(end).digest('hex').slice(0, DIGEST_CHARS)
+  add(item: string): void {
+    this.#hash.update(item)
+  }
+
+  /** The digest of the list with one more item, which is not added. */
+  with(last: string): string {
+    return this.#hash.copy().update(` ${last}`).digest('hex').slice(0, DIGEST_CHARS)
   }
 }
 

@@ -75,15 +75,18 @@ export class PartLog {
     this.isAbandoned = false
   }
 
-  /** Yields every part, and then throws the call's error. */
-  async *read(): AsyncGenerator<ResultPart> {
+  /** Yields what `select` makes of each part, unless that is undefined, and then throws the call's error. */
+  async *read<T = ResultPart>(select = (part: ResultPart): T | undefined => part as T): AsyncGenerator<T> {
     this.retain()
     try {
       for (let i = 0; this.#end === undefined || i < this.parts.length; ) {
         const part = this.parts[i]
         const isHeld = part === undefined || i >= this.#limit || part.type === 'finish' || part.type === 'abort'
         if (isHeld && this.#end === undefined) await this.changed()
-        else yield this.parts[i++]!
+        else {
+          const item = select(this.parts[i++]!)
+          if (item !== undefined) yield item
+        }
       }
     } finally {
       this.isAbandoned = --this.#readers === 0

@@ -19,24 +19,25 @@ const WORD = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]|[\p{L}\p{N}]
 /** Caches the digests of one run of a handler, because every turn of a chat repeats the earlier messages. */
 class History {
   readonly #known = new WeakMap<object, string>()
-  readonly #question = new ListDigest()
+  /** The latest list of messages, and the digests of its system messages and of its others. */
+  #messages: ModelMessage[] = []
+  #system = ''
+  #others = new ListDigest()
 
   /** `system` covers the system messages, and `question` covers the others and an agent's `options`. */
   digestsOf(messages: readonly ModelMessage[], options: unknown): { system: string; question: string } {
-    let system = ''
-    const others: string[] = []
-    messages.forEach((item) => {
+    let kept = 0
+    while (kept < this.#messages.length && this.#messages[kept] === messages[kept]) kept++
+    if (kept < this.#messages.length || kept > messages.length)
+      [this.#messages, this.#system, this.#others] = [[], '', new ListDigest()]
+    for (const item of messages.slice(this.#messages.length)) {
       const message: ModelMessage = Object(item)
       const text = this.#known.get(message) ?? this.#known.set(message, safeDigest(message)).get(message)!
-      if (message.role === 'system') system += text
-      else others.push(text)
-    })
-    try {
-      return { system, question: this.#question.of(others, options) }
-    } catch {
-      // As in `safeDigest()`, options with a cycle tell nothing apart.
-      return { system, question: this.#question.of(others) }
+      this.#messages.push(item)
+      if (message.role === 'system') this.#system += text
+      else this.#others.add(text)
     }
+    return { system: this.#system, question: this.#others.with(options === undefined ? '' : safeDigest(options)) }
   }
 }
 
@@ -66,7 +67,7 @@ export class CallRequest implements RequestFacts {
     this.#name = name
     this.#settings = safeDigest(
       [model, system, tools.map(([tool, definition]) => [tool, definition?.description])],
-      SETTINGS.map((key) => given[key])
+      SETTINGS.flatMap((key) => (given[key] === undefined ? [] : [key, given[key]]))
     )
     this.#question = question
     this.#lastQuestion = messages.findLast((message) => message?.role === 'user')

@@ -77,11 +77,8 @@ export class StreamResult {
   }
 
   get textStream(): Stream<string> {
-    const { log } = this.#source
-    async function* texts(): AsyncGenerator<string> {
-      for await (const part of log.read()) if (part.type === 'text-delta') yield part.text
-    }
-    return this.#streamOf(texts(), false)
+    const texts = this.#source.log.read((part) => (part.type === 'text-delta' ? part.text : undefined))
+    return this.#streamOf(texts, false)
   }
 
   get partialOutputStream(): Stream<unknown> {
@@ -177,12 +174,12 @@ export class StreamResult {
 
   /** With `showsStop`, a reader can tell a stop from its items. */
   #streamOf<T>(items: AsyncIterableIterator<T>, showsStop = true): Stream<T> {
+    const toHandler = (error: unknown): never => {
+      this.#hasThrownToHandler = true
+      throw error
+    }
     const values = (): AsyncIterableIterator<T> => ({
-      next: () =>
-        items.next().catch((error: unknown) => {
-          this.#hasThrownToHandler = true
-          throw error
-        }),
+      next: () => items.next().catch(toHandler),
       return: (value) => items.return!(value),
       [Symbol.asyncIterator]: values
     })

@@ -2,8 +2,10 @@
 
 import { isNativeError } from 'node:util/types'
 import { DefaultGeneratedFile, type GenerateTextResult, type LanguageModelUsage, type ToolSet } from 'ai'
+import { MAX_STEP_BYTES } from '../../protocols/replicated-jobs/constants.ts'
 import type { Value } from '../../protocols/replicated-jobs/messages.ts'
 import { decodeStepError, encodeStepError } from '../jobs/worker/step-error.ts'
+import { decodeStepValue, encodeStepValue } from '../jobs/worker/step-value.ts'
 import type { ResultPart } from './sdk-types.ts'
 
 type Result = GenerateTextResult<ToolSet, never, never>
@@ -29,7 +31,8 @@ export interface Transcript {
 export interface StoredTranscript {
   readonly texts: readonly string[]
   readonly parts?: unknown
-  readonly summary?: unknown
+  /** It is encoded once more, because a replay that only reads the stream would spend most of its time on it. */
+  readonly summary?: ReturnType<typeof encodeStepValue> | { readonly plain: unknown } | undefined
 }
 
 const MIN_SHARED_CHARS = 48
@@ -40,6 +43,7 @@ type Marker =
   | readonly ['text', number]
   | readonly ['error', Value]
   | readonly ['url', string]
+  | readonly ['date', number]
   | readonly ['file', ConstructorParameters<typeof DefaultGeneratedFile>[0], type: string | undefined]
   | readonly ['object', [string, unknown][]]
 
@@ -53,6 +57,8 @@ export function packTranscript(transcript: Transcript): StoredTranscript {
     if (typeof value !== 'object' || value === null) return value
     if (Array.isArray(value)) return value.map(pack)
     if (value instanceof Error || isNativeError(value)) return mark('error', encodeStepError(value))
+    // The decoder is much faster without dates.
+    if (value instanceof Date) return mark('date', value.getTime())
     if (value instanceof URL) return mark('url', value.href)
     if (value instanceof DefaultGeneratedFile) {
       const { base64: data, mediaType, providerMetadata } = value
@@ -62,8 +68,17 @@ export function packTranscript(transcript: Transcript): StoredTranscript {
     const fields = Object.entries(value).map(([key, field]): [string, unknown] => [key, pack(field)])
     return MARKER in value ? mark('object', fields) : Object.fromEntries(fields)
   }
-  const packed = pack(transcript) as object
-  return { ...packed, texts: [...texts.keys()] }
+  const [parts, summary] = [pack(transcript.parts), transcript.summary && pack(transcript.summary)]
+  return { texts: [...texts.keys()], parts, summary: summary === undefined ? undefined : encoded(summary) }
+}
+
+/** The unit cannot store a summary that stays plain, so a replay goes through its rounds again. */
+function encoded(summary: unknown): StoredTranscript['summary'] {
+  try {
+    return encodeStepValue(summary, 'result', MAX_STEP_BYTES)
+  } catch {
+    return { plain: summary }
+  }
 }
 
 /** Restores one member, because a replay often needs only one of them. */
@@ -76,6 +91,7 @@ export function unpack<Key extends keyof Transcript>(stored: StoredTranscript, k
     if (marker === undefined) return restoreObject({ ...value })
     if (marker[0] === 'text') return stored.texts[marker[1]]
     if (marker[0] === 'error') return decodeStepError(marker[1])
+    if (marker[0] === 'date') return new Date(marker[1])
     if (marker[0] === 'url') return new URL(marker[1])
     if (marker[0] === 'object') return restoreObject(Object.fromEntries(marker[1]))
     return Object.assign(new DefaultGeneratedFile(restore(marker[1]) as never), marker[2] && { type: marker[2] })
@@ -85,7 +101,11 @@ export function unpack<Key extends keyof Transcript>(stored: StoredTranscript, k
     for (const name of Object.keys(copy)) copy[name] = restore(copy[name])
     return copy
   }
-  return restore(stored[key]) as Transcript[Key]
+  const { parts, summary } = stored
+  if (key === 'parts' || summary === undefined) return restore(key === 'parts' ? parts : undefined) as Transcript[Key]
+  return restore(
+    'plain' in summary ? summary.plain : decodeStepValue(summary.value, summary.byteTypes)
+  ) as Transcript[Key]
 }
 
 function isPlain(value: object): boolean {

@@ -1,13 +1,22 @@
 import assert from 'node:assert/strict'
-import { digest, ListDigest } from '../../src/ai/digest.ts'
+import fc from 'fast-check'
+import { CallRequest } from '../../src/ai/request.ts'
 
-describe('the incremental digest of a list', () => {
-  it('equals the digest of the joined items, however the list has changed', () => {
-    const list = new ListDigest()
-    for (const names of ['', 'a', 'abc', 'abc', 'ab', 'bc', 'bcd', 'bad', '']) {
-      const items = Array.from(names, (name) => digest(name))
-      for (const values of [[], [undefined], [{ b: '"\ud83c', a: 1n }]])
-        assert.equal(list.of(items, ...values), digest(items.join(''), ...values))
-    }
+describe('the name of a call', () => {
+  const MESSAGES = ['user', 'assistant', 'system', 'user'].map((role, i) => ({ role, content: `text ${i}` }))
+  const nameOf = (run: object, messages: object[]) =>
+    new CallRequest(run, 'streamText', undefined, { model: 'tea', messages } as never).stepName
+
+  it('does not depend on the earlier calls of its run', () => {
+    fc.assert(
+      fc.property(fc.array(fc.array(fc.constantFrom(...MESSAGES), { maxLength: 3 })), (lists) => {
+        const run = {}
+        for (const list of lists) assert.equal(nameOf(run, list), nameOf({}, structuredClone(list)))
+      })
+    )
+  })
+
+  it('stays the same in later releases, because running jobs find their steps by it', () => {
+    assert.equal(nameOf({}, MESSAGES), 'streamText 26ff686b6dd9d287df56')
   })
 })

@@ -122,7 +122,8 @@ export class Requests {
     this.#claim(caller, call, stored, true)
     // An earlier run has begun this call in place of the others.
     const isReplaced = (other: StoredRequest): boolean => other.wasUnreachedAt(stored.start.position)
-    if (caller.stored.unclaimed.values().some(isReplaced))
+    const [oldest] = caller.stored.unclaimed
+    if (oldest !== undefined && oldest.start.position < stored.start.position)
       this.#suspect(caller, call, stored.note, caller.stored.due().filter(isReplaced))
     return undefined
   }
@@ -291,7 +292,7 @@ export class Requests {
   /** The steps that have followed the `rival` may have used its answer, so a retry runs them again. */
   #unclear(stored: StoredRequest, rival: Call): MeshError {
     const { journal } = this.#run
-    const all = this.#callers!.get(rival.scope)!.stored
+    const { stored: all, adoptions } = this.#callers!.get(rival.scope)!
     const isTainted = (entry: Entry): boolean => {
       const { key, name, position, isChild, isRetried, details } = entry
       const isPlainStep = details.kind === 'value' && !isChild && !details.hasUndo && journal.timerOf(key) === undefined
@@ -299,8 +300,11 @@ export class Requests {
       return isPlainStep && isOwn && !isRetried && position > rival.outcome!.position && stored.wasUnreachedAt(position)
     }
     const retried = rival.outcome === undefined ? [] : journal.outcomesInOrder().filter(isTainted)
-    this.#recorder.note(`unclear ${stored.key}`, rival, { retried: retried.map(({ position }) => position) })
     const { kind, question } = rival.spec.request!.describe()
+    const hasOtherAnswer = adoptions.values().some((other) => other.call === rival && other.stored !== stored)
+    const mayName = kind === stored.note.kind && stored.note.name === undefined && !hasOtherAnswer && !this.#run.isFlat
+    const details = { retried: retried.map(({ position }) => position), ordinal: Number(mayName) }
+    this.#recorder.note(`unclear ${stored.key}`, rival, details)
     const change =
       kind !== stored.note.kind
         ? `calls ${kind}()`
@@ -308,7 +312,6 @@ export class Requests {
           ? 'has other instructions or settings'
           : 'asks another question'
     const problem = `The job has acted on the answer of "${stored.start.name}". Its replay ${change} there, and it is unclear whether that is the same call.`
-    const mayName = kind === stored.note.kind && stored.note.name === undefined && !this.#run.isFlat
     const advice = mayName
       ? 'If it is, identify it with durable(ctx, { name }). Otherwise restore the earlier code'
       : 'Restore the earlier code'

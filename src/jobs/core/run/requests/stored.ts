@@ -58,9 +58,9 @@ export class StoredRequest {
     return this.#run.journal.within(name).some((nested) => nested.name.startsWith('on', name.length + 1))
   }
 
-  /** The job has failed, because it was unclear whether a call was this one. */
+  /** The job has failed, with the advice to give this call a name. */
   get wasUnclear(): boolean {
-    return this.#run.journal.notes(`unclear ${this.key}`).length > 0
+    return this.#run.journal.notes(`unclear ${this.key}`).at(-1)?.details.ordinal === 1
   }
 
   /** The first call that may have used its answer. */
