@@ -1,6 +1,5 @@
 /** Digests requests. Running jobs find their steps by these digests, so the canonical form must never change. */
 
-import { createHash, type Hash } from 'node:crypto'
 import { digestOf, hexDigestOf } from '../delivery/sender/ids/digest.ts'
 
 const DIGEST_CHARS = 20
@@ -8,20 +7,6 @@ const DIGEST_CHARS = 20
 /** Equal for values that a provider would get as the same JSON, apart from the order of keys. */
 export function digest(...values: unknown[]): string {
   return hexDigestOf(JSON.stringify(canonical(values))).slice(0, DIGEST_CHARS)
-}
-
-/** Incremental hash of a list of digests. */
-export class ListDigest {
-  readonly #hash: Hash = createHash('sha256')
-
-  add(item: string): void {
-    this.#hash.update(item)
-  }
-
-  /** The digest of the list with one more item, which is not added. */
-  with(last: string): string {
-    return this.#hash.copy().update(` ${last}`).digest('hex').slice(0, DIGEST_CHARS)
-  }
 }
 
 function canonical(value: unknown): unknown {

@@ -3,8 +3,9 @@
 import type { ModelMessage } from 'ai'
 import { propertyOf } from '../../protocols/errors.ts'
 import type { RequestNote } from '../../protocols/replicated-jobs/messages.ts'
+import { hexDigestOf } from '../delivery/sender/ids/digest.ts'
 import type { RequestFacts } from '../messaging/step.ts'
-import { digest, ListDigest } from './digest.ts'
+import { digest } from './digest.ts'
 import type { Settings } from './sdk-types.ts'
 
 /** The settings that tell calls apart. Running jobs find their steps by them, so the list must not change. */
@@ -12,6 +13,7 @@ const SETTINGS = [
   ...['instructions', 'system', 'maxOutputTokens', 'temperature', 'topP', 'topK', 'presencePenalty'],
   ...['frequencyPenalty', 'stopSequences', 'seed', 'reasoning', 'toolChoice', 'activeTools', 'providerOptions']
 ] as (keyof Settings)[]
+const QUESTION_CHARS = 20
 const MAX_WORDS = 32
 /** Each character of a script without spaces counts as a word. */
 const WORD = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]|[\p{L}\p{N}]+/gu
@@ -22,22 +24,22 @@ class History {
   /** The latest list of messages, and the digests of its system messages and of its others. */
   #messages: ModelMessage[] = []
   #system = ''
-  #others = new ListDigest()
+  #others = ''
 
   /** `system` covers the system messages, and `question` covers the others and an agent's `options`. */
   digestsOf(messages: readonly ModelMessage[], options: unknown): { system: string; question: string } {
     let kept = 0
     while (kept < this.#messages.length && this.#messages[kept] === messages[kept]) kept++
     if (kept < this.#messages.length || kept > messages.length)
-      [this.#messages, this.#system, this.#others] = [[], '', new ListDigest()]
+      [this.#messages, this.#system, this.#others] = [[], '', '']
     for (const item of messages.slice(this.#messages.length)) {
       const message: ModelMessage = Object(item)
       const text = this.#known.get(message) ?? this.#known.set(message, safeDigest(message)).get(message)!
       this.#messages.push(item)
       if (message.role === 'system') this.#system += text
-      else this.#others.add(text)
+      else this.#others += text
     }
-    return { system: this.#system, question: this.#others.with(options === undefined ? '' : safeDigest(options)) }
+    return { system: this.#system, question: hexDigestOf(this.#others + safeDigest(options)).slice(0, QUESTION_CHARS) }
   }
 }
 
