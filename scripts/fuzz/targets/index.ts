@@ -1,3 +1,4 @@
+import { chat } from './chat.ts'
 import { connections } from './connections.ts'
 import { delivery } from './delivery.ts'
 import { envelope } from './envelope.ts'
@@ -45,5 +46,6 @@ export const targets: readonly Target[] = [
   ...steps,
   ...httpJobs,
   ...providers,
+  ...chat,
   ...replicatedTopics
 ]

@@ -68,6 +68,11 @@ export async function readChatRequest(request: Request): Promise<ChatRequest | R
   } catch {
     return refusal('The body is not valid JSON.')
   }
+  return parseChatBody(json)
+}
+
+/** Returns the response for a body that is not valid. */
+export function parseChatBody(json: unknown): ChatRequest | Response {
   const body = v.safeParse(Body, json, { abortEarly: true })
   if (!body.success) return invalid('The body', body.issues[0])
   const { messages, trigger, messageId } = body.output
