@@ -409,6 +409,19 @@ for (const mode of MODES) {
       assert.equal(effects.at(-1), '12A')
     })
 
+    it('runs the whole tool for an undo that fails on a variable which a helper assigns', async () => {
+      async function reserve(ctx) {
+        let held: { seat: string }
+        const value = await ctx.step('reserve', () => ({ seat: '12A' }), { undo: () => effects.push(held.seat) })
+        held = value
+      }
+      await kit.start(editor((ctx) => ask(ctx, { tools: { book: toolOf(() => reserve(ctx)) } })))
+      await kit.parked()
+      await kit.jobs.cancel('worker', 'job')
+      await kit.until(async () => (await kit.record()).undo?.state === 'succeeded')
+      assert.equal(effects.at(-1), '12A')
+    })
+
     it('keeps its rounds, and runs only the undone tool again, when a cancelled job is retried', async () => {
       await kit.start(
         editor((ctx) => {

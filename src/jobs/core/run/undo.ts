@@ -250,7 +250,7 @@ export class Undo {
   onUndone(result: Result): void {
     const { name } = this.#pending.pop()!
     const [suspended] = this.#suspended
-    if ('error' in result && suspended !== undefined && result.error instanceof ReferenceError) {
+    if ('error' in result && suspended !== undefined && hasReadUnset(result.error)) {
       // The `undo` has read a variable that the suspended function would have set.
       this.#recorder.note('whole undo', suspended, {})
       this.#run.post({ kind: 'interrupt', abort: { kind: 'aborted', error: RESTARTED }, delay: 0 })
@@ -289,6 +289,11 @@ export class Undo {
       this.#run.emit({ kind: 'undo', call, entry, positions: entries.flatMap((one) => one?.position ?? []) })
     }
   }
+}
+
+/** A variable is read before its declaration, or a member of one that has no value yet. */
+function hasReadUnset(error: unknown): boolean {
+  return error instanceof ReferenceError || (error instanceof TypeError && /\b(undefined|null)\b/.test(error.message))
 }
 
 /** It repeats an error that came during a handover. The handler got that error only here. */
