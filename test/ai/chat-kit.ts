@@ -161,6 +161,10 @@ export function useChatApps() {
         return (await voter.jobs.get(to, job!.id))!
       },
       cancel: (id: string) => voter.jobs.cancel(to, id),
+      async retry(id: string) {
+        assert(await voter.jobs.retry(to, id))
+        return voter.jobs.result(to, id)
+      },
       notify: (id: string, name: string) => voter.jobs.notify(to, id, name),
       updates: (id: string) => Array.fromAsync(voter.jobs.watch(to, id)),
       saved: (chatId = 'tea') => linesOf(history.load(chatId)),

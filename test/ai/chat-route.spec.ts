@@ -447,6 +447,64 @@ describe('a chat route', () => {
       assert.deepEqual([app.saved(), app.calls.searches], [['a', `${SEARCHED} Sencha.`], 1])
     })
 
+    for (const [change, act, lines] of [
+      ['a later turn', (tab: Tab) => tab.sendMessage({ text: 'b' }), ['a', 'b', 'Sencha.']],
+      ['a regeneration', (tab: Tab) => tab.regenerate(), ['a', 'Sencha.']],
+      ['a deletion', (_: Tab, app: App) => app.history.save('tea', []), []]
+    ] as const)
+      it(`saves nothing if an operator retries a turn after ${change}`, async () => {
+        await using app = await start([{ status: 400 }, say('Sencha.'), say('Late.')], { job: { maxRetries: 0 } })
+        const tab = await app.open()
+        await tab.sendMessage({ text: 'a' })
+        const { id } = await app.latest()
+        await act(tab, app)
+        await assert.rejects(app.retry(id), /does not fit the saved messages/)
+        assert.deepEqual(app.saved(), lines)
+      })
+
+    it('saves no question over a later turn', async () => {
+      await using app = await start([say('Sencha.')], { job: { maxRetries: 0 } })
+      const { save } = app.history
+      const tab = await app.open()
+      app.history.save = () => assert.fail('The database is down.')
+      await tab.sendMessage({ text: 'a' })
+      const { id } = await app.latest()
+      app.history.save = save
+      await tab.sendMessage({ text: 'b' })
+      await assert.rejects(app.retry(id), /does not fit the saved messages/)
+      assert.deepEqual([app.saved(), app.provider.requests.length], [['b', 'Sencha.'], 1])
+    })
+
+    it('lets a retried edit discard no message that came after it', async () => {
+      const slow = held(['Tw', 'o.'])
+      await using app = await start([say('One.'), slow, say('Three.')])
+      const [tab, other] = [await app.open(), await app.open()]
+      await tab.sendMessage({ text: 'a' })
+      const second = tab.sendMessage({ text: 'b' })
+      await tab.shows('a', 'One.', 'b', 'Tw')
+      const edit = await app.post({ messages: [question('c', tab.messages[0]!.id)], messageId: tab.messages[0]!.id })
+      const { id } = await app.latest()
+      await app.cancel(id)
+      slow.go()
+      await Promise.all([second, edit.text()])
+      await other.sendMessage({ text: 'd' })
+      await assert.rejects(app.retry(id), /does not fit the saved messages/)
+      assert.deepEqual(app.saved(), ['a', 'One.', 'b', 'Two.', 'd', 'Three.'])
+    })
+
+    it('repeats a save whose reply was lost', async () => {
+      await using app = await start([say('Sencha.')])
+      const { save } = app.history
+      app.history.save = (id, messages) => {
+        save(id, messages)
+        if (app.calls.saves % 2 === 1) throw new Error('The connection was lost.')
+      }
+      const tab = await app.open()
+      await tab.sendMessage({ text: 'a' })
+      await tab.ends('a', 'Sencha.')
+      assert.deepEqual([app.saved(), app.calls.saves], [['a', 'Sencha.'], 4])
+    })
+
     it('goes on after an approved turn that was cancelled, without a second charge', async () => {
       await using app = await start([CHARGE, held(['Pa', 'id']), say('Sorry.')])
       const tab = await app.open()

@@ -13,9 +13,12 @@ export type ToolReply = { readonly toolCallId: string } & (
   | { readonly state: 'output-error'; readonly errorText: string }
 )
 
-/** A turn answers a user's `message`, or continues the assistant's message `answerId` after `replies`. */
+/**
+ * A turn answers a user's `message`, or continues the assistant's message `answerId` after `replies`. For an edit or a
+ * regeneration, `discards` has the ids of the messages that followed when the user asked for it.
+ */
 export type TurnData = { readonly chatId: string; readonly answerId: string; readonly context?: unknown } & (
-  | { readonly message: UIMessage }
+  | { readonly message: UIMessage; readonly discards?: readonly string[] }
   | { readonly replies: readonly ToolReply[] }
 )
 
@@ -44,7 +47,9 @@ export async function withTurn(history: readonly UIMessage[], turn: TurnData): P
   }
   // An edit or a regeneration names a saved message, and discards everything from there on.
   const index = history.findIndex(({ id }) => id === turn.message.id)
-  if (index >= 0 && history[index]!.role !== 'user') return undefined
+  const known = new Set([turn.message.id, turn.answerId, ...(turn.discards ?? [])])
+  if (index >= 0 && (history[index]!.role !== 'user' || history.slice(index).some(({ id }) => !known.has(id))))
+    return undefined
   const earlier = history.slice(0, index < 0 ? undefined : index)
   const last = earlier.at(-1)
   const closing = last === undefined ? [] : closingOf(last)

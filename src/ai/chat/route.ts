@@ -66,9 +66,10 @@ class ChatTurns {
       asked.kind === 'reply'
         ? { answerId: asked.answerId, replies: asked.replies }
         : { answerId: hash(id), message: asked.message }
-    const data: TurnData = { chatId, ...content, ...(context !== undefined && { context }) }
+    const redo = asked.kind === 'redo' && { discards: await this.#idsAfter(asked.message) }
+    const data: TurnData = { chatId, ...content, ...redo, ...(context !== undefined && { context }) }
     try {
-      // Only the latest turn may run again after a failure. An older one would save its history over newer messages.
+      // Only the latest turn may run again after a failure. An older one no longer fits the conversation.
       if (id !== latest?.id) await from.send(to, data, { ...job, durable: 'replicated', id, key: chatId })
       else if (latest.state === 'failed') await jobs.retry(to, id)
     } catch (error) {
@@ -76,7 +77,7 @@ class ChatTurns {
       if (code === 'ERR_MESSAGE_TOO_LARGE') return refusal('The message is too large.', 413)
       if (code === 'ERR_UNREPRESENTABLE' && !String(error).includes('$.context'))
         return refusal('The message cannot be stored.')
-      // Only `context` can differ between two requests with one id.
+      // Only `context` and `discards` can differ between two requests with one id.
       if (code !== 'ERR_ID_REUSED') throw error
     }
     return respondWith(request, (signal) => this.#followPosted(id, data, signal))
@@ -117,6 +118,11 @@ class ChatTurns {
     }
     const seen = recent.findLast(isFinished)
     return { messages, after: seen === undefined ? '' : hash(seen.id) }
+  }
+
+  async #idsAfter(message: UIMessage): Promise<string[]> {
+    const ids = (await this.load()).messages.map(({ id }) => id)
+    return ids.includes(message.id) ? ids.slice(ids.indexOf(message.id) + 1) : []
   }
 
   /** The latest turn that has succeeded, and all later ones, oldest first. The key makes turns succeed in order. */

@@ -41,22 +41,33 @@ export async function chatTurn<Message extends UIMessage = UIMessage>(
   if (typeof history?.load !== 'function' || typeof history.save !== 'function')
     throw invalidOption('history', 'an object with the functions load() and save()')
   const { chatId, answerId, context } = turn
-  const save = (name: string, messages: UIMessage[]): Promise<unknown> =>
-    ctx.step(name, async () => void (await history.save(chatId, messages as Message[])))
+  const refuse = (): never => {
+    new ChunkReporter(ctx, []).add({ type: 'error', errorText: OUTDATED })
+    const causes = 'The conversation has changed, or load() does not return the ids that save() was given.'
+    const reason = `The turn does not fit the saved messages of conversation "${chatId}". ${causes}`
+    ctx.term(reason)
+    throw new Error(reason)
+  }
+  // A failed turn frees its key, so the conversation may have gone on before an operator retries it.
+  const save = async (name: string, before: readonly UIMessage[], after: UIMessage[]): Promise<void> => {
+    const isSaved = await ctx.step(name, async () => {
+      const lastId = (await history.load(chatId)).at(-1)?.id
+      // A crash may have followed the save.
+      if (lastId !== before.at(-1)?.id && lastId !== after.at(-1)!.id) return false
+      await history.save(chatId, after as Message[])
+      return true
+    })
+    if (!isSaved) refuse()
+  }
 
   // The wait is open from the start, so that a stop also ends the delay before any retry.
   const stop = new AbortController()
   void handled(ctx.waitFor(STOP).then(() => stop.abort()))
 
-  const messages = await withTurn((await ctx.step('load chat', () => history.load(chatId))) as UIMessage[], turn)
-  if (messages === undefined) {
-    new ChunkReporter(ctx, []).add({ type: 'error', errorText: OUTDATED })
-    const reason = `The turn does not fit the saved messages of conversation "${chatId}".`
-    ctx.term(reason)
-    throw new Error(reason)
-  }
+  const loaded = (await ctx.step('load chat', () => history.load(chatId))) as UIMessage[]
+  const messages = (await withTurn(loaded, turn)) ?? refuse()
   // If the job fails for good, the question stays, and no other job can use the same approval.
-  await save('save question', messages)
+  await save('save question', loaded, messages)
 
   const earlier = 'replies' in turn ? messages.slice(0, -1) : messages
   const opening = chunksOf(messages[earlier.length] ?? { id: answerId, role: 'assistant', parts: [] })
@@ -68,7 +79,7 @@ export async function chatTurn<Message extends UIMessage = UIMessage>(
     async answer(stream) {
       const reporter = new ChunkReporter(ctx, opening)
       const message = await report(ctx, reporter, stream).finally(() => reporter.close())
-      await save('save answer', [...earlier, message])
+      await save('save answer', messages, [...earlier, message])
       return message as Message
     }
   }

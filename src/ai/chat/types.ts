@@ -4,7 +4,7 @@ import type { SendOptions } from '../../messaging/types.ts'
 
 /** The application's database of conversations. */
 export interface ChatHistory<Message extends UIMessage = UIMessage> {
-  /** Returns the messages, oldest first, or `[]` for a new conversation. */
+  /** Returns the saved messages with their ids, oldest first, or `[]` for a new conversation. */
   load(chatId: string): readonly Message[] | PromiseLike<readonly Message[]>
   /** Replaces all messages of the conversation. A crash may repeat a call. */
   save(chatId: string, messages: Message[]): unknown
