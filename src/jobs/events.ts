@@ -39,6 +39,8 @@ export type JobEvent =
   | { kind: 'job-steps-unreached'; agent: string; id: string; steps: string[] }
   /** Raised on the leader when a job has ended in this `state` without taking `count` of its notifications. */
   | { kind: 'job-notifications-unread'; agent: string; id: string; count: number; state: JobState }
+  /** Raised on the worker when the `undo` of `step` has no parameter, and has run without the rest of its finished tool. */
+  | { kind: 'job-undo-unsafe'; agent: string; id: string; step: string }
   /** Raised on the leader when it gives up the `undo` of `step`, or of all remaining steps if that is undefined. */
   | { kind: 'job-undo-failed'; agent: string; id: string; step: string | undefined; code: string; message: string }
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */

@@ -181,6 +181,11 @@ export function messageOf(event: NodeEvent): string {
       )
     case 'job-parking-unsafe':
       return `job-parking-unsafe: job ${event.id} of agent "${event.agent}" ${PARKING_PROBLEMS[event.reason]}`
+    case 'job-undo-unsafe':
+      return (
+        `job-undo-unsafe: job ${event.id} of agent "${event.agent}" has undone "${event.step}" without running the rest of its ` +
+        'tool, so a variable that the tool sets later had its earlier value. Let the undo take the stored value as its parameter.'
+      )
     case 'job-steps-unreached':
       return (
         `job-steps-unreached: job ${event.id} of agent "${event.agent}" has not reached its stored steps ` +

@@ -391,7 +391,27 @@ for (const mode of MODES) {
         await kit.until(async () => (await kit.record()).undo?.state === 'succeeded')
         assert.deepEqual(effects, ['confirm', 'end', ...(reads === 'its argument' ? [] : ['confirm']), 'release 12A'])
         assert(kit.mesh.now < start + 10_000)
+        assert.deepEqual(kit.eventsOf('job-undo-unsafe'), [])
       })
+
+    it('reports an undo without a parameter that has run without the rest of its tool', async () => {
+      async function reserve(ctx) {
+        let seat = 'none'
+        seat = await ctx.step('reserve', () => '12A', { undo: () => effects.push(`release ${seat}`) })
+        effects.push('confirm')
+      }
+      await kit.start(
+        editor(async (ctx) => {
+          await ctx.step('open', () => 1, { undo: () => effects.push('close') })
+          return ask(ctx, { tools: { book: toolOf(() => reserve(ctx)) } })
+        })
+      )
+      await kit.parked()
+      await kit.jobs.cancel('worker', 'job')
+      await kit.until(async () => (await kit.record()).undo?.state === 'succeeded')
+      const steps = kit.eventsOf('job-undo-unsafe').map(({ step }) => step.split('/').at(-1))
+      assert.deepEqual([steps, effects.filter((effect) => effect === 'confirm')], [['reserve'], ['confirm']])
+    })
 
     it('runs the whole tool for an undo that may read a variable which the tool assigns', async () => {
       await kit.start(

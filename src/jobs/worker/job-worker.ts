@@ -56,7 +56,8 @@ const WARNINGS_PER_JOB: readonly RunWarning['kind'][] = [
   'job-replay-changed',
   'job-request-changed',
   'job-replay-slow',
-  'job-replay-stalled'
+  'job-replay-stalled',
+  'job-undo-unsafe'
 ]
 export interface JobWorkerComponents {
   readonly clock: Clock

@@ -54,6 +54,7 @@ export type RunWarning =
         | 'job-replay-slow'
         | 'job-replay-stalled'
         | 'job-step-final'
+        | 'job-undo-unsafe'
       readonly step: string
     }
   | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }

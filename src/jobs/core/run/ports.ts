@@ -27,7 +27,8 @@ export interface CallSpec {
   readonly endsAtUndo: boolean | undefined
   readonly isFree: boolean
   readonly followsTools: boolean
-  readonly undo: unknown
+  /** `length` is the number of the function's parameters. */
+  readonly undo: { readonly length: number } | undefined
   readonly undoes: readonly number[] | undefined
   readonly isUndoing: boolean
   readonly expiry: unknown

@@ -45,6 +45,8 @@ export class Undo {
   readonly #outers = new Map<Call, Entry | undefined>()
   /** The calls whose outcomes are kept from a finished tool or unit. */
   readonly #suspended = new Set<Call>()
+  /** Those tools and units. */
+  readonly #endedEarly = new Set<Call>()
   /** The calls without an outcome that were passed over since the last one with an outcome. */
   #passed = 0
   #isStalled = false
@@ -131,6 +133,7 @@ export class Undo {
 
   /** Keeps the functions between the call and its `finished` outer step from going on. */
   suspend(call: Call, finished: Call): void {
+    this.#endedEarly.add(finished)
     for (let at = call; at !== finished; at = at.outer!) {
       if (!at.isOpen) continue
       this.#suspended.add(at)
@@ -248,8 +251,11 @@ export class Undo {
   }
 
   onUndone(result: Result): void {
-    const { name } = this.#pending.pop()!
+    const entry = this.#pending.pop()!
+    const { name } = entry
     const [suspended] = this.#suspended
+    if (!('error' in result) && this.#mayHaveReadUnset(this.#found.get(entry)!))
+      this.#run.warn({ kind: 'job-undo-unsafe', step: name })
     if ('error' in result && suspended !== undefined && hasReadUnset(result.error)) {
       // The `undo` has read a variable that the suspended function would have set.
       this.#recorder.note('whole undo', suspended, {})
@@ -259,6 +265,12 @@ export class Undo {
     else if (this.#missing.has(this.#pending.at(-1)))
       this.#run.post({ kind: 'interrupt', abort: { kind: 'aborted', error: RESTARTED }, delay: 0 })
     else this.#undoNext()
+  }
+
+  /** An `undo` without a parameter depends on variables, which the suspended function around it may have been about to set. */
+  #mayHaveReadUnset({ spec, outer }: Call): boolean {
+    for (let at = outer; at !== undefined; at = at.outer) if (this.#endedEarly.has(at)) return spec.undo!.length === 0
+    return false
   }
 
   #endStall(): void {
