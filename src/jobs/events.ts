@@ -39,7 +39,7 @@ export type JobEvent =
   | { kind: 'job-steps-unreached'; agent: string; id: string; steps: string[] }
   /** Raised on the leader when a job has ended in this `state` without taking `count` of its notifications. */
   | { kind: 'job-notifications-unread'; agent: string; id: string; count: number; state: JobState }
-  /** Raised on the worker when the `undo` of `step` has no parameter, and has run without the rest of its finished tool. */
+  /** Raised on the worker when it has undone `step` within a finished tool, and so has skipped or repeated the tool's later code. */
   | { kind: 'job-undo-unsafe'; agent: string; id: string; step: string }
   /** Raised on the leader when it gives up the `undo` of `step`, or of all remaining steps if that is undefined. */
   | { kind: 'job-undo-failed'; agent: string; id: string; step: string | undefined; code: string; message: string }

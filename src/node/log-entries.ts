@@ -183,8 +183,8 @@ export function messageOf(event: NodeEvent): string {
       return `job-parking-unsafe: job ${event.id} of agent "${event.agent}" ${PARKING_PROBLEMS[event.reason]}`
     case 'job-undo-unsafe':
       return (
-        `job-undo-unsafe: job ${event.id} of agent "${event.agent}" has undone "${event.step}" without running the rest of its ` +
-        'tool, so a variable that the tool sets later had its earlier value. Let the undo take the stored value as its parameter.'
+        `job-undo-unsafe: job ${event.id} of agent "${event.agent}" has undone "${event.step}" within a finished tool, whose later ` +
+        'code was skipped or repeated. This is harmless if the undo reads no variable that the tool sets later, and if all effects are steps.'
       )
     case 'job-steps-unreached':
       return (

@@ -391,13 +391,14 @@ for (const mode of MODES) {
         await kit.until(async () => (await kit.record()).undo?.state === 'succeeded')
         assert.deepEqual(effects, ['confirm', 'end', ...(reads === 'its argument' ? [] : ['confirm']), 'release 12A'])
         assert(kit.mesh.now < start + 10_000)
-        assert.deepEqual(kit.eventsOf('job-undo-unsafe'), [])
+        assert.equal(kit.eventsOf('job-undo-unsafe').length, 1)
       })
 
-    it('reports an undo without a parameter that has run without the rest of its tool', async () => {
+    it('reports an undo that has run without the rest of its tool', async () => {
       async function reserve(ctx) {
-        let seat = 'none'
-        seat = await ctx.step('reserve', () => '12A', { undo: () => effects.push(`release ${seat}`) })
+        let isPaid = false
+        await ctx.step('reserve', () => '12A', { undo: (seat) => effects.push(`release ${seat} ${isPaid}`) })
+        isPaid = true
         effects.push('confirm')
       }
       await kit.start(

@@ -27,8 +27,7 @@ export interface CallSpec {
   readonly endsAtUndo: boolean | undefined
   readonly isFree: boolean
   readonly followsTools: boolean
-  /** `length` is the number of the function's parameters. */
-  readonly undo: { readonly length: number } | undefined
+  readonly undo: unknown
   readonly undoes: readonly number[] | undefined
   readonly isUndoing: boolean
   readonly expiry: unknown

@@ -45,8 +45,6 @@ export class Undo {
   readonly #outers = new Map<Call, Entry | undefined>()
   /** The calls whose outcomes are kept from a finished tool or unit. */
   readonly #suspended = new Set<Call>()
-  /** Those tools and units. */
-  readonly #endedEarly = new Set<Call>()
   /** The calls without an outcome that were passed over since the last one with an outcome. */
   #passed = 0
   #isStalled = false
@@ -133,7 +131,6 @@ export class Undo {
 
   /** Keeps the functions between the call and its `finished` outer step from going on. */
   suspend(call: Call, finished: Call): void {
-    this.#endedEarly.add(finished)
     for (let at = call; at !== finished; at = at.outer!) {
       if (!at.isOpen) continue
       this.#suspended.add(at)
@@ -254,7 +251,7 @@ export class Undo {
     const entry = this.#pending.pop()!
     const { name } = entry
     const [suspended] = this.#suspended
-    if (!('error' in result) && this.#mayHaveReadUnset(this.#found.get(entry)!))
+    if (!('error' in result) && this.#isInFinishedTool(this.#found.get(entry)!))
       this.#run.warn({ kind: 'job-undo-unsafe', step: name })
     if ('error' in result && suspended !== undefined && hasReadUnset(result.error)) {
       // The `undo` has read a variable that the suspended function would have set.
@@ -267,10 +264,11 @@ export class Undo {
     else this.#undoNext()
   }
 
-  /** An `undo` without a parameter depends on variables, which the suspended function around it may have been about to set. */
-  #mayHaveReadUnset({ spec, outer }: Call): boolean {
-    for (let at = outer; at !== undefined; at = at.outer) if (this.#endedEarly.has(at)) return spec.undo!.length === 0
-    return false
+  /** The replay has then either skipped or repeated the rest of that tool, and cannot tell which the `undo` needs. */
+  #isInFinishedTool({ outer }: Call): boolean {
+    if (outer === undefined) return false
+    const isFinished = outer.spec.endsAtUndo !== undefined && this.#outers.get(outer) !== undefined
+    return isFinished || this.#isInFinishedTool(outer)
   }
 
   #endStall(): void {
