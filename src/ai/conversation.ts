@@ -25,6 +25,8 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
   readonly unit: UnitHost
   readonly callbacks: Callbacks = new Callbacks(this)
   round = 0
+  /** A round, tool or callback has had its stored value instead of running. */
+  hasReplayed = false
   /** The `output` that the SDK has been given, and the text of the latest answer for it. */
   output: Settings['output']
   outputText: string | undefined
@@ -118,10 +120,17 @@ export class Conversation implements ModelHost, ToolHost, CallbackHost {
 
   // ---- steps -------------------------------------------------------------------------------------------------------
 
-  step<T>(name: string, work: (context: Required<StepContext>) => T, options: object): Promise<unknown> {
-    const begin = (): Promise<unknown> => this.ctx.step(name, work, options)
+  async step<T>(name: string, work: (context: Required<StepContext>) => T, options: object): Promise<unknown> {
+    let hasRun = false
+    const run = (context: Required<StepContext>): T => {
+      hasRun = true
+      return work(context)
+    }
+    const begin = (): Promise<unknown> => this.ctx.step(name, run, options)
     // A stream may call back in the asynchronous context of any of its ends.
-    return this.unit.step?.run(begin) ?? begin()
+    const value = await (this.unit.step?.run(begin) ?? begin())
+    this.hasReplayed ||= !hasRun
+    return value
   }
 
   async paidStep<T>(

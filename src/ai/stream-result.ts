@@ -27,6 +27,13 @@ export interface StreamSource {
   once(name: string, callback: () => unknown): Promise<unknown>
 }
 
+const uiStreams = new WeakSet<object>()
+
+/** Whether `toUIMessageStream()` has returned the stream. A replay then repeats every chunk of it. */
+export function isStoredStream(stream: object): boolean {
+  return uiStreams.has(stream)
+}
+
 /**
  * Its promises and `for await` throw every error. The SDK's helpers use a stream's reader instead: there a stop ends the
  * stream normally, as in the SDK, and any other error counts as swallowed until the handler has had it too.
@@ -125,7 +132,9 @@ export class StreamResult {
       stream: this.#readableOf(this.#source.log.read(), true, () => (hasFailed = true)),
       ...(settings.tools && { tools: settings.tools })
     })
-    return this.#streamOf(chunks.values())
+    const stream = this.#streamOf(chunks.values())
+    uiStreams.add(stream)
+    return stream
   }
 
   toUIMessageStreamResponse(options: UiResponseOptions = {}): Response {

@@ -29,6 +29,13 @@ export function latestFailureOf(ctx: object): { readonly error: unknown } | unde
   return failures.get(ctx)
 }
 
+const replays = new WeakMap<object, UnitHost>()
+
+/** The host of a call in this run of a handler that has skipped stored work, if there is one. */
+export function replayedCallOf(ctx: object): UnitHost | undefined {
+  return replays.get(ctx)
+}
+
 /** Invariant: every attempt builds the result from the stored transcript, and a replay does not call the SDK. */
 export class Unit implements UnitFacts {
   isStopped = false
@@ -39,6 +46,8 @@ export class Unit implements UnitFacts {
   /** The name that its own request gives it. */
   #stepName = ''
   #conversation: Conversation | undefined
+  /** Cleared if this run does all of the call's work itself. */
+  #isReplayed = true
   #log: PartLog | undefined
   #stream: StreamResult | undefined
 
@@ -146,6 +155,8 @@ export class Unit implements UnitFacts {
     } catch (error) {
       if (!this.isStopped) failures.set(this.#ctx, { error })
       throw error
+    } finally {
+      if (this.#isReplayed) replays.set(this.#ctx, this.#host)
     }
   }
 
@@ -163,6 +174,7 @@ export class Unit implements UnitFacts {
       await conversation.end(error)
       throw error
     } finally {
+      this.#isReplayed = conversation.hasReplayed
       this.#conversation = undefined
       unfollow()
     }

@@ -16,7 +16,7 @@ import {
 } from 'ai'
 import { z } from 'zod'
 import { type ChatRouteOptions, type ChatTurn, chatRoute, chatTurn, durable } from '../../src/ai/index.ts'
-import { type Agent, type Context, createNode, type Node, type Receiver } from '../../src/index.ts'
+import { type Agent, type Context, createNode, type Node, type NodeEvent, type Receiver } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { until } from '../kit/until.ts'
 import type { Api } from './models.ts'
@@ -82,9 +82,13 @@ export function useChatApps() {
   let voter: Node
   const servers: { node: Node; from: Agent }[] = []
   let count = 0
+  const events: NodeEvent[] = []
   before(async () => {
     folder = await temporaryFolder()
     voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 } })
+    void (async () => {
+      for await (const event of voter.events()) events.push(event)
+    })()
     for (const node of [voter, await createNode({ bootstrap: voter.multiaddrs })])
       servers.push({ node, from: await node.agent('web') })
   })
@@ -155,6 +159,8 @@ export function useChatApps() {
       calls,
       route,
       deploy,
+      dropped: () =>
+        events.flatMap((event) => (event.kind === 'job-result-dropped' && event.agent === to ? event.message : [])),
       jobs: () => Array.fromAsync(voter.jobs.list({ agent: to })),
       async latest() {
         const [job] = await Array.fromAsync(voter.jobs.list({ agent: to }))

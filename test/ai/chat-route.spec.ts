@@ -403,6 +403,25 @@ describe('a chat route', () => {
       assert.match(JSON.stringify((await app.latest()).history), /AI_APICallError/)
     })
 
+    for (const [cause, replies, isMerged, count] of [
+      ['a retry has skipped its tool', [SEARCH, { status: 500 }], true, 1],
+      ['a retry has skipped its whole call', [SEARCH], true, 1],
+      ['nothing was retried', [SEARCH], true, 0],
+      ['the retry had nothing to skip', [{ status: 500 }, SEARCH], true, 0],
+      ['its stream has no writer', [SEARCH, { status: 500 }], false, 0]
+    ] as const)
+      it(`${count ? 'reports' : 'does not report'} that an answer may lack written parts if ${cause}`, async () => {
+        const merged = (_turn, _ctx, ask) => createUIMessageStream({ execute: ({ writer }) => writer.merge(ask()) })
+        await using app = await start([...replies, say('Sencha.')], isMerged ? { stream: merged } : {})
+        if (cause.endsWith('whole call')) failOnce(app)
+        await (await app.post({ messages: [question('a')] })).text()
+        assert.deepEqual(app.saved(), ['a', `${SEARCHED} Sencha.`])
+        assert.deepEqual(
+          app.dropped().map((message) => message.includes('writer.write()')),
+          Array(count).fill(true)
+        )
+      })
+
     it('asks for a reload instead of repeating streams that were merged while both ran', () => {
       const screen = new ChatScreen()
       const [start, finish] = [{ type: 'start-step' }, { type: 'finish-step' }] as const
@@ -461,6 +480,26 @@ describe('a chat route', () => {
         await assert.rejects(app.retry(id), /does not fit the saved messages/)
         assert.deepEqual(app.saved(), lines)
       })
+
+    it('saves no turn over an edit of its question', async () => {
+      await using app = await start([{ status: 400 }, { status: 400 }, say('Late.')], { job: { maxRetries: 0 } })
+      const tab = await app.open()
+      await tab.sendMessage({ text: 'a' })
+      const { id } = await app.latest()
+      await tab.sendMessage({ text: 'b', messageId: tab.messages[0]!.id })
+      const edit = await app.latest()
+      await assert.rejects(app.retry(id), /does not fit the saved messages/)
+      await app.retry(edit.id)
+      assert.deepEqual(app.saved(), ['b', 'Late.'])
+    })
+
+    it('retries a turn whose database rewrites the question', async () => {
+      await using app = await start([{ status: 500 }, say('Sencha.')])
+      const { save } = app.history
+      app.history.save = (id, messages) => save(id, JSON.parse(JSON.stringify(messages).replace('secret', 'hidden')))
+      await (await app.post({ messages: [question('secret')] })).text()
+      assert.deepEqual(app.saved(), ['hidden', 'Sencha.'])
+    })
 
     it('saves no question over a later turn', async () => {
       await using app = await start([say('Sencha.')], { job: { maxRetries: 0 } })

@@ -1,9 +1,12 @@
 /** The handler's side of a chat, in which each turn is a job. */
 
 import type { UIMessage, UIMessageChunk } from 'ai'
+import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { handled } from '../../base/deadline.ts'
-import { latestFailureOf } from '../unit.ts'
+import { digest } from '../digest.ts'
+import { isStoredStream } from '../stream-result.ts'
+import { latestFailureOf, replayedCallOf } from '../unit.ts'
 import {
   chunksOf,
   closingOf,
@@ -18,6 +21,10 @@ import {
 import type { ChatContext, ChatHistory, ChatTurn } from './types.ts'
 
 const BATCH_MS = 100
+
+const SKIPPED_WRITES =
+  'The saved answer lacks any part that a finished tool or callback had passed to writer.write() before the job was ' +
+  'interrupted. Let tools return or yield what the page should show.'
 
 /**
  * Begins a turn that `chatRoute()` has submitted: loads the conversation, adds the user's message or approvals, and
@@ -49,15 +56,11 @@ export async function chatTurn<Message extends UIMessage = UIMessage>(
     throw new Error(reason)
   }
   // A failed turn frees its key, so the conversation may have gone on before an operator retries it.
-  const save = async (name: string, before: readonly UIMessage[], after: UIMessage[]): Promise<void> => {
-    const isSaved = await ctx.step(name, async () => {
-      const lastId = (await history.load(chatId)).at(-1)?.id
-      // A crash may have followed the save.
-      if (lastId !== before.at(-1)?.id && lastId !== after.at(-1)!.id) return false
-      await history.save(chatId, after as Message[])
-      return true
-    })
-    if (!isSaved) refuse()
+  const saveIfUnchanged = async (expected: readonly string[], after: UIMessage[]): Promise<boolean> => {
+    // A crash may have followed the save.
+    const isUnchanged = [...expected, versionOf(after)].includes(versionOf(await history.load(chatId)))
+    if (isUnchanged) await history.save(chatId, after as Message[])
+    return isUnchanged
   }
 
   // The wait is open from the start, so that a stop also ends the delay before any retry.
@@ -67,7 +70,12 @@ export async function chatTurn<Message extends UIMessage = UIMessage>(
   const loaded = (await ctx.step('load chat', () => history.load(chatId))) as UIMessage[]
   const messages = (await withTurn(loaded, turn)) ?? refuse()
   // If the job fails for good, the question stays, and no other job can use the same approval.
-  await save('save question', loaded, messages)
+  const savedVersion = await ctx.step('save question', async () => {
+    const isSaved = await saveIfUnchanged([versionOf(loaded)], messages)
+    // The database may have rewritten the text, for example to redact it.
+    return isSaved && versionOf(await history.load(chatId))
+  })
+  if (!savedVersion) refuse()
 
   const earlier = 'replies' in turn ? messages.slice(0, -1) : messages
   const opening = chunksOf(messages[earlier.length] ?? { id: answerId, role: 'assistant', parts: [] })
@@ -79,10 +87,22 @@ export async function chatTurn<Message extends UIMessage = UIMessage>(
     async answer(stream) {
       const reporter = new ChunkReporter(ctx, opening)
       const message = await report(ctx, reporter, stream).finally(() => reporter.close())
-      await save('save answer', messages, [...earlier, message])
-      return message as Message
+      const isSaved = await ctx.step('save answer', async () => {
+        if (!(await saveIfUnchanged([savedVersion as string, versionOf(messages)], [...earlier, message]))) return false
+        if (!isStoredStream(stream)) replayedCallOf(ctx)?.report(new MeshError('ERR_HANDLER', SKIPPED_WRITES))
+        return true
+      })
+      return isSaved ? (message as Message) : refuse()
     }
   }
+}
+
+/** Changes with each turn. An edit keeps the id of its message, so the words of a last question count too. */
+function versionOf(messages: readonly UIMessage[]): string {
+  const last = messages.at(-1)
+  const parts = last?.role === 'user' ? last.parts : []
+  const words = parts.map((part) => (part.type === 'text' ? part.text : part.type === 'file' && part.filename))
+  return digest(last?.id, words)
 }
 
 /** Reports the stream as progress, and returns the message that its followers end up with. */
