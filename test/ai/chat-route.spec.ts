@@ -481,17 +481,22 @@ describe('a chat route', () => {
         assert.deepEqual(app.saved(), lines)
       })
 
-    it('saves no turn over an edit of its question', async () => {
-      await using app = await start([{ status: 400 }, { status: 400 }, say('Late.')], { job: { maxRetries: 0 } })
-      const tab = await app.open()
-      await tab.sendMessage({ text: 'a' })
-      const { id } = await app.latest()
-      await tab.sendMessage({ text: 'b', messageId: tab.messages[0]!.id })
-      const edit = await app.latest()
-      await assert.rejects(app.retry(id), /does not fit the saved messages/)
-      await app.retry(edit.id)
-      assert.deepEqual(app.saved(), ['b', 'Late.'])
-    })
+    for (const partOf of [
+      (text: string) => ({ type: 'text', text }),
+      (text: string) => ({ type: 'data-note', data: text }),
+      (text: string) => ({ type: 'file', mediaType: 'image/png', url: `data:image/png;base64,${btoa(text)}` })
+    ])
+      it(`saves no turn over an edit of its question's ${partOf('').type} part`, async () => {
+        await using app = await start([{ status: 400 }, { status: 400 }, say('Late.')], { job: { maxRetries: 0 } })
+        const questionWith = (text: string) => ({ ...question('a'), parts: [...question('a').parts, partOf(text)] })
+        await (await app.post({ messages: [questionWith('old')] })).text()
+        const { id } = await app.latest()
+        await (await app.post({ messages: [questionWith('new')], messageId: 'q1' })).text()
+        const edit = await app.latest()
+        await assert.rejects(app.retry(id), /does not fit the saved messages/)
+        await app.retry(edit.id)
+        assert.deepEqual([app.history.load('tea')[0]!.parts, app.saved()[1]], [questionWith('new').parts, 'Late.'])
+      })
 
     it('retries a turn whose database rewrites the question', async () => {
       await using app = await start([{ status: 500 }, say('Sencha.')])

@@ -97,12 +97,16 @@ export async function chatTurn<Message extends UIMessage = UIMessage>(
   }
 }
 
-/** Changes with each turn. An edit keeps the id of its message, so the words of a last question count too. */
+/** Changes with each turn. An edit keeps the id of its message, so the content of a last question counts too. */
 function versionOf(messages: readonly UIMessage[]): string {
   const last = messages.at(-1)
-  const parts = last?.role === 'user' ? last.parts : []
-  const words = parts.map((part) => (part.type === 'text' ? part.text : part.type === 'file' && part.filename))
-  return digest(last?.id, words)
+  return digest(last?.id, last?.role === 'user' ? last.parts.map(contentOf) : [])
+}
+
+function contentOf(part: UIMessage['parts'][number]): unknown {
+  // The query of a signed URL may differ in each load.
+  if (part.type === 'file') return [part.filename, part.url.split('?')[0]]
+  return 'data' in part ? part.data : 'text' in part && part.text
 }
 
 /** Reports the stream as progress, and returns the message that its followers end up with. */
