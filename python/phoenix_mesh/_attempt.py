@@ -14,7 +14,6 @@ from typing import Any
 from . import _thrown
 from ._awaited import MustAwait
 from ._channel import Channel, Command, log
-from ._connections import Connections
 from ._logs import FailureLog
 from ._loop import Quiet, is_gathering, timer_contexts
 from ._slots import Slots
@@ -97,7 +96,7 @@ class Attempt:
     def __init__(
         self,
         pulled: Event,
-        connections: Connections,
+        channel: Channel,
         slots: Slots,
         quiet: Quiet,
         failure_log: FailureLog,
@@ -105,11 +104,10 @@ class Attempt:
     ) -> None:
         """`start_frame` calls the function of a new frame, in a task or a thread."""
         self.pulled = pulled
-        self.connections = connections
         self.loop = asyncio.get_running_loop()
         self.thread = threading.get_ident()
         self.root = Frame(self, "0")
-        self.channel = Channel(connections, f"/jobs/{pulled['id']}", pulled["lease"] / 1000, self)
+        self.channel = channel
         self.is_over = False
         self.has_failed = False
         self.unstarted: set[MustAwait] = set()
@@ -139,7 +137,7 @@ class Attempt:
         try:
             end: Event = {}
             try:
-                end = await self.channel.run(self._quiet.wait)
+                end = await self.channel.run(self, self._quiet.wait)
             except MeshError as error:
                 log.error("The attempt of job %r was given up: %s", self.pulled["event"]["id"], error)
             finally:

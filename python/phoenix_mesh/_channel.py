@@ -71,14 +71,13 @@ class Listener(Protocol):
 class Channel:
     """One request at a time waits for events. Commands that arise meanwhile are pushed in a second one."""
 
-    def __init__(self, connections: Connections, path: str, lease: float, listener: Listener) -> None:
-        self.path = path
-        self.lease = lease
+    def __init__(self, connections: Connections, pulled: dict[str, Any]) -> None:
+        self.path = f"/jobs/{pulled['id']}"
+        self.lease: float = pulled["lease"] / 1000
         self.contact = time.monotonic()
         """When a gateway has last extended the lease."""
         self._connections = connections
-        self._url = connections.url_of(f"{path}/commands")
-        self._listener = listener
+        self._url = connections.url_of(f"{self.path}/commands")
         # A gateway that takes over the job needs all of them again.
         self._commands: list[Command] = []
         self._received = 0
@@ -105,12 +104,29 @@ class Channel:
             self._has_room.clear()
             await self._has_room.wait()
 
+    async def send_part(self, index: int, plain: Any) -> None:
+        """Returns once the stream's reader has room for the part, or the attempt is over."""
+        is_bytes = isinstance(plain, bytes)
+        body, headers = (plain, {"content-type": "application/octet-stream"}) if is_bytes else (to_json(plain), JSON)
+        url = self._connections.url_of(f"{self.path}/parts?index={index}")
+        while not self._is_closed:
+            try:
+                response = await self._connections.post(url, content=body, headers=headers)
+                if response.status_code == 204:
+                    return
+                if response.status_code != 410 and not is_outage(response.status_code):
+                    raise error_in(response)
+            except httpx.TransportError:
+                pass
+            await asyncio.sleep(0.1)
+
     def hold(self) -> None:
         """Keeps the next commands for the request that acknowledges the current events."""
         self._is_reacting = True
 
-    async def run(self, quiet: Callable[[], Any]) -> dict[str, Any]:
+    async def run(self, listener: Listener, quiet: Callable[[], Any]) -> dict[str, Any]:
         """Returns the gateway's last answer once the attempt is over."""
+        self._listener = listener
         pusher = asyncio.create_task(self._push(quiet))
         try:
             return await self._poll()

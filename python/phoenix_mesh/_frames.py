@@ -10,14 +10,11 @@ import typing
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-import httpx
-
 from . import _stored
 from ._attempt import FRAME, Attempt, Call, Event, Frame, Interrupted, Unstorable
-from ._channel import JSON, data_in, data_member, is_outage, to_json
-from ._data import from_plain, to_plain
-from ._http import error_in
-from .errors import MeshError
+from ._channel import data_in, data_member
+from ._data import to_plain
+from ._handlers import Handler
 
 # A generator waits while this many of its parts have not reached a gateway.
 _MAX_UNSENT_PARTS = 256
@@ -30,38 +27,6 @@ def plain_member(value: Any, path: str) -> bytes:
 
 def step_value(event: Event) -> Any:
     return _stored.decode(data_in(event))
-
-
-class Handler:
-    """A user's function for one message type."""
-
-    def __init__(self, function: Callable[[Any, Any], Any]) -> None:
-        self.function = function
-        target = function if inspect.isroutine(function) or hasattr(function, "func") else type(function).__call__
-        # A decorator may hide an async function behind a plain one.
-        kinds = (target, inspect.unwrap(target))
-        self.is_async = any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(one) for one in kinds)
-        self.is_stream = any(inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one) for one in kinds)
-        try:
-            inspect.signature(function, follow_wrapped=False).bind(None, None)
-        except TypeError as error:
-            raise MeshError("ERR_CONFIG", f"A handler takes (data, job), but {function!r} does not: {error}") from None
-        first = next(iter(inspect.signature(function).parameters.values()), None)
-        self._annotation = Any if first is None else first.annotation
-        self._globals = getattr(getattr(kinds[1], "func", kinds[1]), "__globals__", {})
-
-    @functools.cached_property
-    def _data_type(self) -> Any:
-        """Resolved at the first call, because a name in the annotation may be defined after the handler."""
-        holder = type("Holder", (), {"__annotations__": {"data": self._annotation}})
-        return typing.get_type_hints(holder, self._globals, {}, include_extras=True)["data"]
-
-    def data_of(self, event: Event) -> Any:
-        """The message's data as the handler's annotation describes it."""
-        try:
-            return from_plain(data_in(event), self._data_type)
-        except MeshError as error:
-            raise Unstorable from error
 
 
 def start_frame(frame: Frame, event: Event, handler: Handler, job: Any) -> None:
@@ -231,22 +196,6 @@ async def _send_part(attempt: Attempt, index: int, part: Any) -> None:
         attempt.send(attempt.root, {"op": "progress"}, plain_member(part, "part"))
         await attempt.channel.wait_for_room(_MAX_UNSENT_PARTS)
     else:
-        is_bytes = isinstance(part, bytes)
-        body = part if is_bytes else to_json(to_plain(part, "part"))
-        await _post_part(attempt, index, body, {"content-type": "application/octet-stream"} if is_bytes else JSON)
+        await attempt.channel.send_part(index, part if isinstance(part, bytes) else to_plain(part, "part"))
     if attempt.is_over:
         raise Interrupted
-
-
-async def _post_part(attempt: Attempt, index: int, body: bytes, headers: dict[str, str]) -> None:
-    url = attempt.connections.url_of(f"{attempt.channel.path}/parts?index={index}")
-    while not attempt.is_over:
-        try:
-            response = await attempt.connections.post(url, content=body, headers=headers)
-            if response.status_code == 204:
-                return
-            if response.status_code != 410 and not is_outage(response.status_code):
-                raise error_in(response)
-        except httpx.TransportError:
-            pass
-        await asyncio.sleep(0.1)

@@ -4,7 +4,7 @@ import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { LateUndo } from '../../../../protocols/http2/commands.ts'
+import { COMMAND_FEATURES, type LateUndo } from '../../../../protocols/http2/commands.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
@@ -140,7 +140,8 @@ export class Assignment {
   describe(id: string, message: Message, lease: number): string {
     const { attempt, deadline = null, sender, tenant } = this.context
     const event = { ...toContext(message), ...dataMemberOf(message.data) }
-    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, tenant, event, stepErrors: true })
+    const offered = { stepErrors: true, features: this.channel && COMMAND_FEATURES }
+    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, tenant, event, ...offered })
   }
 
   /** Why the worker must stop, if it must. The caller tells the worker, so a cancelled run ends here. */
