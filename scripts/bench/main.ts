@@ -10,6 +10,7 @@
  *   npm run bench -- --only release            the working tree against the latest release, or the commit BENCH_BASE
  *   npm run bench -- --only mesh-250 --runs 1  250 nodes in ten processes; the mesh-* cases run only when named
  *   npm run bench -- --only link-              slow, lossy and long links against plain TCP and NATS; needs root
+ *   npm run bench -- --only python-            one Python worker, against Celery and under streams and waiting jobs
  *   npm run bench -- --only NAME --alone       measures the mesh without its baselines
  *   npm run bench -- --only NAME --profile DIR writes a CPU profile of each process of a two-process, job or Raft case
  *   npm run bench -- --runs 3                  another number of runs

@@ -10,7 +10,13 @@ import { nameOf, type Row } from '../../scripts/bench/harness/compare.ts'
 import { renderChart } from '../../scripts/bench/report/chart.ts'
 import { writeDocuments } from '../../scripts/bench/report/documents.ts'
 import { regionOf, withRegions } from '../../scripts/bench/report/markdown.ts'
-import { renderPage, renderReadme, renderSeparateTables, tabledCases } from '../../scripts/bench/report/page.ts'
+import {
+  renderPage,
+  renderReadme,
+  renderSeparateHeadlines,
+  renderSeparateTables,
+  tabledCases
+} from '../../scripts/bench/report/page.ts'
 import { newResults, type Results } from '../../scripts/bench/report/results.ts'
 import { caseOf } from '../../scripts/bench/report/standings.ts'
 import { ALL_ROWS, LIKE_FOR_LIKE, SIDE_BY_SIDE } from '../../scripts/bench/report/tables.ts'
@@ -155,7 +161,7 @@ describe('the generated tables of docs/speed.md', () => {
         { ...row, case: 'peer-bulk/zeromq', ratio: 0.95 },
         { ...row, case: 'replicated-steps/restate-3' },
         { ...row, case: 'replicated-steps/dbos', ratio: 0.8 },
-        { ...row, case: 'http-workers-python/200-per-s', ratio: 0.5 }
+        { ...row, case: 'python-jobs-async/celery', ratio: 0.5 }
       ]
     }
     const text = renderReadme(readme, mixed)
@@ -165,7 +171,7 @@ describe('the generated tables of docs/speed.md', () => {
       [
         ['gRPC stream: 3,000', '4.12'],
         ['DBOS on PostgreSQL: 2,000', '0.80, behind'],
-        ['none measured', '']
+        ['Celery on Redis: 2,000', '0.50']
       ]
     )
     assert.deepEqual(
@@ -178,7 +184,10 @@ describe('the generated tables of docs/speed.md', () => {
     const headlines = tableOf(readme, 'headlines')
     assert(headlines.length <= 8)
     for (const cells of headlines) {
-      const text = cells[3] === '' ? `| ${cells[0]} | ${cells[1]} (` : cells.join(' | ')
+      const [measured, mesh, peer, factor] = cells
+      const text = factor === '' ? `| ${measured} | ${mesh} (` : cells.join(' | ')
+      const ownRow = page.split('\n').find((line) => line.startsWith('| `python-') && line.includes(`| ${measured} |`))
+      if (factor !== '' && [mesh, peer, factor].every((cell) => ownRow?.includes(`| ${cell} (`))) continue
       assert(cells[1] === 'not measured' || page.includes(text), `docs/speed.md lacks ${text}`)
     }
     assert(readme.includes(`has ${new Set(summary(page).map(([workload]) => workload)).size} rows`))
@@ -210,6 +219,18 @@ describe('the generated tables of docs/speed.md', () => {
     const text = renderSeparateTables(page, 'overhead', results)
     assert.match(regionOf(text, 'overhead'), /12,300 messages.*`a command`/s)
     assert.equal(withRegions(text, { overhead: '' }), withRegions(page, { overhead: '' }))
+  })
+
+  it("rewrite the README's row of a single table, and nothing else", () => {
+    const rows = [{ ...row, case: 'python-jobs-async/celery' }]
+    const changed = (prefix: string): string[] =>
+      renderSeparateHeadlines(readme, prefix, { ...results, rows })
+        .split('\n')
+        .filter((line) => !readme.includes(line))
+    assert.deepEqual(changed('python'), [
+      '| Jobs through one worker on the Python package | 12,300 messages/s | Celery on Redis: 2,000 | 6.17 |'
+    ])
+    assert.deepEqual(changed('overhead'), [])
   })
 
   it('write the other documents when one fails', () => {

@@ -36,6 +36,7 @@ import { oneWay } from './one-way.ts'
 import { pools } from './pools.ts'
 import { protectedOneWay, replayWindow } from './protected.ts'
 import { lonePublish, overlayPublish, publish } from './publish.ts'
+import { pythonCases } from './python.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
 import { releaseCases } from './release.ts'
 import { replicatedChat } from './replicated-chat.ts'
@@ -111,6 +112,7 @@ export const cases: readonly Case[] = [
   ...replicatedChat,
   replicatedLimits,
   ...httpWorkers,
+  ...pythonCases,
   replicatedTopics,
   ...largeMeshes,
   ...erlang,

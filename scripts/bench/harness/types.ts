@@ -51,6 +51,7 @@ export type Pattern =
   | 'replicated-topics'
   | 'replicated-waits'
   | 'replicated-chat'
+  | 'python'
   | 'large-mesh'
   | 'redial'
   | 'startup'

@@ -1,7 +1,7 @@
 /** Writes everything that is generated from a run: the tables of docs/speed.md, its chart, and the README's figures. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { renderChart } from './chart.ts'
-import { renderPage, renderReadme, renderSeparateTables } from './page.ts'
+import { renderPage, renderReadme, renderSeparateHeadlines, renderSeparateTables } from './page.ts'
 import type { Results } from './results.ts'
 
 const ROOT = new URL('../../../', import.meta.url)
@@ -9,6 +9,8 @@ const ROOT = new URL('../../../', import.meta.url)
 export function writeSeparateTables(prefix: string, results: Results): void {
   const file = new URL('docs/speed.md', ROOT)
   writeFileSync(file, renderSeparateTables(readFileSync(file, 'utf8'), prefix, results))
+  const readme = new URL('README.md', ROOT)
+  writeFileSync(readme, renderSeparateHeadlines(readFileSync(readme, 'utf8'), prefix, results))
 }
 
 /** Returns the errors. A file that fails is left unchanged, and the others are still written. */

@@ -12,6 +12,7 @@ import {
   FIGURES,
   HEADLINES,
   MEASURED_LAST,
+  PYTHON,
   RELEASE,
   SIDE_BY_SIDE,
   type TableRow
@@ -37,6 +38,7 @@ const BOUND_LAYOUT: Layout = {
 }
 const COST_LAYOUT: Layout = { head: ['Compared with', 'Ratio'], cells: (row, baseline) => [baseline, ratioOf(row)] }
 const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)] }
+const TABLES = { ...SIDE_BY_SIDE, ...PYTHON, ...BOUNDS, ...COSTS, ...RELEASE, ...FIGURES }
 const SUMMARY_HEAD = ['Workload', 'phoenix-mesh', 'Peer', 'Factor']
 
 /** The cases that the page shows, each with only the baselines that it shows, in the order of the run. */
@@ -62,32 +64,42 @@ export function renderPage(page: string, results: Results): string {
     chart:
       '![The ratio of the mesh to the best peer in each case, and to three Restate nodes. The tables below have the figures.](speed.svg)'
   }
-  for (const [tables, layout] of [
-    [SIDE_BY_SIDE, SIDE_BY_SIDE_LAYOUT],
-    [BOUNDS, BOUND_LAYOUT],
-    [COSTS, COST_LAYOUT],
-    [RELEASE, releaseLayout(results)],
-    [FIGURES, FIGURE_LAYOUT]
-  ] as const) {
-    for (const [name, table] of Object.entries(tables)) {
-      if (!keepsOwnRun(regionOf(page, name), table, results)) regions[name] = renderTable(table, layout, results)
-    }
+  for (const [name, table] of Object.entries(TABLES)) {
+    if (!keepsOwnRun(regionOf(page, name), table, results)) regions[name] = renderTable(name, results)
   }
   return withRegions(page, regions)
 }
 
 /** The tables whose names start with `prefix` and that may have a run of their own, because no summary repeats them. */
 export function separateTables(prefix: string): [name: string, table: readonly TableRow[]][] {
-  return Object.entries({ ...BOUNDS, ...RELEASE }).filter(([name]) => name.startsWith(prefix))
+  return Object.entries({ ...PYTHON, ...BOUNDS, ...RELEASE, ...FIGURES }).filter(([name]) => name.startsWith(prefix))
 }
 
 /** Replaces only those tables. Each then names its own command and hardware. */
 export function renderSeparateTables(page: string, prefix: string, results: Results): string {
-  const regions = separateTables(prefix).map(([name, table]) => {
-    const layout = name in RELEASE ? releaseLayout(results) : BOUND_LAYOUT
-    return [name, `${renderTable(table, layout, results)}\n\n${runTable(results)}`]
-  })
+  const regions = separateTables(prefix).map(([name]) => [
+    name,
+    `${renderTable(name, results)}\n\n${runTable(results)}`
+  ])
   return withRegions(page, Object.fromEntries(regions))
+}
+
+/** Replaces only the README's rows that repeat one of those tables. */
+export function renderSeparateHeadlines(readme: string, prefix: string, { rows }: Results): string {
+  const names = separateTables(prefix).flatMap(([, table]) => table.map(([id]) => caseOf(id)))
+  const lines = HEADLINES.filter((name) => names.includes(name)).map((name) => cellsOutsideSummary(name, rows))
+  const rewrite = (line: string): string => {
+    const cells = lines.find(([measured]) => line.startsWith(`| ${measured} |`))
+    return cells === undefined ? line : `| ${cells.join(' | ')} |`
+  }
+  return readme.split('\n').map(rewrite).join('\n')
+}
+
+function layoutOf(name: string, results: Results): Layout {
+  if (name in RELEASE) return releaseLayout(results)
+  if (name in BOUNDS) return BOUND_LAYOUT
+  if (name in COSTS) return COST_LAYOUT
+  return name in FIGURES ? FIGURE_LAYOUT : SIDE_BY_SIDE_LAYOUT
 }
 
 /** The head names the measured versions, because the figures stay on the page after the next release. */
@@ -107,7 +119,7 @@ export function renderReadme(readme: string, { rows }: Results): string {
   const { ahead = [], level = [], behind = [] } = Object.groupBy(all, verdictOf)
   const lines = HEADLINES.map((name) => {
     const standing = all.find((each) => each.name === name)
-    return standing === undefined ? cellsWithoutPeer(name, rows) : summaryCells(standing)
+    return standing === undefined ? cellsOutsideSummary(name, rows) : summaryCells(standing)
   })
   const count =
     `The full comparison has ${all.length} rows, each one workload against its best peer. The mesh is ahead in ` +
@@ -121,10 +133,11 @@ function summaryCells(standing: Standing): string[] {
   return [measured, `${rounded(row.value)} ${row.unit}`, `${peer}: ${rounded(row.baseline)}`, factor]
 }
 
-function cellsWithoutPeer(name: string, rows: readonly Row[]): string[] {
-  const [id, measured] = ALL_ROWS.find(([each]) => caseOf(each) === name)!
+function cellsOutsideSummary(name: string, rows: readonly Row[]): string[] {
+  const [id, measured, peer] = ALL_ROWS.find(([each]) => caseOf(each) === name)!
   const row = rows.find((each) => each.case === id)
-  return [measured, row === undefined ? 'not measured' : `${rounded(row.value)} ${row.unit}`, 'none measured', '']
+  if (row === undefined) return [measured, 'not measured', 'none measured', '']
+  return [measured, `${rounded(row.value)} ${row.unit}`, `${peer}: ${rounded(row.baseline)}`, row.ratio.toFixed(2)]
 }
 
 function runTable({ command, runs, hardware, software, seconds }: Results): string {
@@ -135,9 +148,11 @@ function runTable({ command, runs, hardware, software, seconds }: Results): stri
 }
 
 /** A case with several baselines shows its own cells once, in its first measured row. */
-function renderTable(table: readonly TableRow[], layout: Layout, { rows, missing }: Results): string {
+function renderTable(tableName: string, results: Results): string {
+  const { rows, missing } = results
+  const layout = layoutOf(tableName, results)
   const shown = new Set<string>()
-  const lines = table.map(([id, measured, baseline]) => {
+  const lines = TABLES[tableName]!.map(([id, measured, baseline]) => {
     const name = caseOf(id)
     const row = rows.find((each) => each.case === id)
     const cells =

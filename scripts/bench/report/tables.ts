@@ -9,6 +9,7 @@ export const DOCUMENTED_RUNS = 3
 
 const NATS = 'NATS over TLS'
 const GRPC = 'gRPC stream'
+const CELERY = 'Celery on Redis'
 const ZEROMQ = 'ZeroMQ CURVE'
 /** It replicates and syncs as the mesh does, so the chart and the summary show it even if a single server is faster. */
 export const LIKE_FOR_LIKE = 'Restate, three nodes'
@@ -59,6 +60,14 @@ export const SIDE_BY_SIDE: Tables = {
     ...against('replicated-steps', 'Steps of jobs', STEP_PEERS),
     ...against('replicated-steps-lone', 'One step at a time', STEP_PEERS),
     ...against('replicated-job-lone', 'One empty job, from `send()` to its result', STEP_PEERS)
+  ]
+}
+
+/** These rows compare Python workers and not the mesh's nodes, so the summary does not count them. */
+export const PYTHON: Tables = {
+  'python-jobs': [
+    ['python-jobs-async/celery', 'Jobs through one worker on the Python package', CELERY],
+    ['python-jobs-plain/celery', 'The same with a plain handler, which runs in a thread', CELERY]
   ]
 }
 
@@ -168,9 +177,12 @@ export const RELEASE: Tables = {
 
 /** Figures that are shown without a baseline. */
 export const FIGURES: Tables = {
-  workers: [
-    ['http-workers-plain/release', 'Jobs through a plain HTTP worker', ''],
-    ['http-workers-python/200-per-s', 'Jobs through one worker on the Python package', '']
+  workers: [['http-workers-plain/release', 'Jobs through a plain HTTP worker', '']],
+  'python-load': [
+    ['python-streams-100/250-ms', 'Delay of a token, with 100 streaming jobs', ''],
+    ['python-streams-500/250-ms', 'Delay of a token, with 500 streaming jobs', ''],
+    ['python-waiting-asyncio/one-connection', '10,000 waiting jobs under asyncio', ''],
+    ['python-waiting-uvloop/one-connection', '10,000 waiting jobs under uvloop', '']
   ],
   recovery: [
     ['consensus-failover/1500-ms', 'From killing a Raft leader to the next write', ''],
@@ -184,6 +196,7 @@ export const FIGURES: Tables = {
 
 export const ALL_ROWS: readonly TableRow[] = Object.values({
   ...SIDE_BY_SIDE,
+  ...PYTHON,
   ...BOUNDS,
   ...COSTS,
   ...RELEASE,
@@ -193,7 +206,7 @@ export const ALL_ROWS: readonly TableRow[] = Object.values({
 /** The README's cases: first those of messaging, then those of jobs. Each group includes one where the mesh is behind. */
 export const HEADLINES: readonly string[] = [
   ...['peer-requests', 'agent-tokens', 'agent-fan-out', 'agent-chat'],
-  ...['replicated-jobs', 'replicated-steps', 'replicated-job-lone', 'http-workers-python']
+  ...['replicated-jobs', 'replicated-steps', 'replicated-job-lone', 'python-jobs-async']
 ]
 
 /** A run ends with these tables, so one that `--minutes` cuts short still has the README's rows. */

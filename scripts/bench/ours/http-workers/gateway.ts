@@ -10,12 +10,9 @@ import type { Contender } from '../../harness/types.ts'
 import { counter } from '../../workloads/load.ts'
 import { ControlPlane } from '../control-plane/control-plane.ts'
 import { haveAllSucceeded, throughput } from '../jobs/throughput.ts'
-import { PYTHON } from './python.ts'
 
-const PACKAGE = join(import.meta.dirname, '../../../../python')
-
-/** The script gets the gateway's URL and its number of slots. It prints the data of each job as a line of base64. */
-const contenderOf = (program: string, script: string): Contender => ({
+/** The worker gets the gateway's URL and its number of slots. It prints the data of each job as a line of base64. */
+export const plainWorker: Contender = {
   async receive(job, tally) {
     const plane = await ControlPlane.start(JOBS_GROUP)
     const node = await createNode({
@@ -25,10 +22,13 @@ const contenderOf = (program: string, script: string): Contender => ({
       transports: { http2: { listen: '127.0.0.1:0' } }
     })
     await node.ready({ peers: plane.addresses.length, timeout: 30_000 })
-    const worker = spawn(program, [join(import.meta.dirname, script), node.endpoints[0]!, String(job.size)], {
-      env: { ...process.env, PYTHONPATH: PACKAGE, MESH_TOKEN: '' },
-      stdio: ['ignore', 'pipe', 'inherit']
-    })
+    const worker = spawn(
+      process.execPath,
+      [join(import.meta.dirname, 'worker.ts'), node.endpoints[0]!, String(job.size)],
+      {
+        stdio: ['ignore', 'pipe', 'inherit']
+      }
+    )
     const kill = (): void => void worker.kill('SIGKILL')
     process.once('exit', kill)
     const count = counter(job, tally)
@@ -49,7 +49,4 @@ const contenderOf = (program: string, script: string): Contender => ({
   },
 
   connect: throughput.connect
-})
-
-export const plainWorker: Contender = contenderOf(process.execPath, 'worker.ts')
-export const pythonWorker: Contender = contenderOf(PYTHON, 'worker.py')
+}
