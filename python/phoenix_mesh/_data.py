@@ -6,10 +6,8 @@ import functools
 import inspect
 import json
 import math
-import operator
 import re
 import sys
-import types
 import typing
 from collections import abc
 from datetime import date, datetime, time, timedelta
@@ -19,6 +17,7 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
+from ._annotations import is_any, is_record, is_union, member_type, members_of, unwrapped
 from .errors import MeshError
 
 MAX_SAFE_INTEGER = 2**53 - 1
@@ -151,7 +150,7 @@ def _unrepresentable(path: str, problem: str) -> MeshError:
 
 def from_plain(data: Any, annotation: Any, path: str = "data") -> Any:
     """Builds what the annotation says, and never takes a class from the data. Raises ERR_VALIDATION."""
-    if annotation in (Any, object, inspect.Parameter.empty) or isinstance(annotation, typing.TypeVar):
+    if is_any(annotation):
         return data
     adapter = adapter_for(annotation)
     if adapter is None:
@@ -179,30 +178,29 @@ def adapter_for(annotation: Any) -> Any:
 def _adapter(annotation: Any, _text: str) -> Any:
     pydantic = sys.modules["pydantic"]
     try:
-        return pydantic.TypeAdapter(annotation)
+        adapter = pydantic.TypeAdapter(annotation)
     except (pydantic.PydanticUserError, NameError):
         return None
+    # It is incomplete if an annotation has an undefined name. A model may still be rebuilt.
+    is_usable = getattr(adapter, "pydantic_complete", True) or (isinstance(annotation, type) and is_model(annotation))
+    return adapter if is_usable else None
 
 
 def _build(data: Any, annotation: Any, path: str) -> Any:
+    if (inner := unwrapped(annotation)) is not annotation:
+        return from_plain(data, inner, path)
     kind, arguments = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
-    if kind is typing.Annotated or getattr(kind, "_name", None) in ("Required", "NotRequired", "ReadOnly"):
-        return from_plain(data, arguments[0], path)
-    # A NewType, or the alias of a `type` statement.
-    for name in ("__supertype__", "__value__"):
-        if hasattr(kind, name):
-            return from_plain(data, getattr(kind, name), path)
-    if kind in (typing.Union, types.UnionType):
+    if is_union(annotation):
         return _build_union(data, arguments, path)
     if kind is typing.Literal:
         for one in arguments:
             if (plain := to_plain(one)) == data and type(plain) is type(data):
                 return one
         raise _invalid(path, f"one of {', '.join(map(repr, arguments))}")
-    kind = type(None) if kind is None else kind
-    if not isinstance(kind, type):
-        raise MeshError("ERR_CONFIG", f"Cannot build {path} from the annotation {annotation!r}. Use a class or Any.")
-    if dataclasses.is_dataclass(kind) or hasattr(kind, "__required_keys__") or hasattr(kind, "_fields"):
+    if not isinstance(kind, type) or is_model(kind):
+        advice = "Define every name in its annotations" if isinstance(kind, type) else "Use a class or Any"
+        raise MeshError("ERR_CONFIG", f"Cannot build {path} from the annotation {annotation!r}. {advice}.")
+    if is_record(kind):
         return _build_record(data, kind, path)
     if kind in _SEQUENCES:
         is_fixed = kind is tuple and arguments and arguments[-1] is not ...
@@ -244,42 +242,16 @@ def _build_key(key: str, annotation: Any, path: str) -> Any:
 
 def _build_record(data: Any, kind: Any, path: str) -> Any:
     """Builds a dataclass, a TypedDict or a NamedTuple. Members that it does not declare are ignored."""
-    try:
-        hints = {name: _resolve(one, kind) for name, one in typing.get_type_hints(kind, None, _scope(kind)).items()}
-    except NameError as error:
-        raise MeshError("ERR_CONFIG", f"Cannot read the annotations of {kind.__name__}: {error}.") from error
-    if hasattr(kind, "__required_keys__"):
-        names, required = list(hints), kind.__required_keys__
-    else:
-        parameters = inspect.signature(kind).parameters
-        names, required = list(parameters), {name for name, one in parameters.items() if one.default is one.empty}
+    names = members_of(kind)
     if issubclass(kind, tuple) and isinstance(data, list) and len(data) <= len(names):
         data = dict(zip(names, data, strict=False))
     if not isinstance(data, dict):
         raise _invalid(path, f"an object with the members of {kind.__name__}")
-    for name in names:
-        if name in required and name not in data:
+    for name, is_required in names.items():
+        if is_required and name not in data:
             raise MeshError("ERR_VALIDATION", f"{path_to(path, name)} is missing.")
-    hints = {name: one.type if isinstance(one, dataclasses.InitVar) else one for name, one in hints.items()}
-    members = {key: from_plain(data[key], hints.get(key, Any), path_to(path, key)) for key in names if key in data}
+    members = {key: from_plain(data[key], member_type(kind, key), path_to(path, key)) for key in names if key in data}
     return _construct(lambda: kind(**members), kind, path)
-
-
-def _scope(kind: type) -> dict[str, Any]:
-    """A class in a function may refer to itself."""
-    return {name: one for name, one in vars(kind).items() if isinstance(one, type)} | {kind.__name__: kind}
-
-
-def _resolve(hint: Any, owner: type) -> Any:
-    """Python 3.10 leaves the name in `list["Order"]` as it is."""
-    if isinstance(hint, str):
-        holder = type("Hint", (), {"__module__": owner.__module__, "__annotations__": {"hint": hint}})
-        return typing.get_type_hints(holder, None, _scope(owner))["hint"]
-    arguments = typing.get_args(hint)
-    if isinstance(hint, types.UnionType):
-        return functools.reduce(operator.or_, (_resolve(one, owner) for one in arguments))
-    is_alias = isinstance(hint, types.GenericAlias) and arguments
-    return hint.__origin__[tuple(_resolve(one, owner) for one in arguments)] if is_alias else hint
 
 
 def _build_scalar(data: Any, kind: Any, path: str) -> Any:
