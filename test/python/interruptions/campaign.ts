@@ -27,7 +27,7 @@ export interface Report {
   /** How often each event was reached. */
   readonly reached: Readonly<Record<string, number>>
   readonly violations: readonly Error[]
-  /** The number of requests that each gateway has got from the proxy. */
+  /** The number of requests and channels that each gateway has got from the proxy. */
   readonly served: readonly number[]
 }
 
@@ -99,12 +99,20 @@ class Campaign implements AsyncDisposable {
     for (const trial of this.#running.keys()) trial.disturb(fault, isWorker ? worker : undefined)
     let isClean = fault === 'gateway stop'
     if (isWorker) isClean = await this.#deployment.replaceWorker(worker, fault)
-    else await this.#deployment.replaceGateway(gateway, isClean ? 'stop' : 'kill')
+    else await this.#replaceGateway(fault, gateway)
     if (fault === 'SIGTERM') this.#reach(isClean ? 'drained' : 'killed while draining')
     for (const trial of this.#running.keys()) {
       trial.note(`the ${fault} is complete`)
       if (!isClean) trial.crashed(isWorker ? worker : undefined)
     }
+  }
+
+  /** Prefers a gateway with a channel. Requests reach every gateway, so the fault meets both kinds of worker. */
+  #replaceGateway(fault: Fault, choice: number): Promise<void> {
+    const held = this.#deployment.withChannels
+    if (held.length > 0) this.#reach(`${fault} with a channel`)
+    const index = held.length === 1 ? held[0]! : choice
+    return this.#deployment.replaceGateway(index, fault === 'gateway stop' ? 'stop' : 'kill')
   }
 
   #submit(data: JobData): Promise<unknown> {

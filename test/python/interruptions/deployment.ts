@@ -8,6 +8,8 @@ import { type WorkerEvent, WorkerProcess } from './worker-process.ts'
 type Script = typeof import('../../kit/gateway-script.ts')
 
 const SCRIPT = new URL('../../kit/gateway-script.ts', import.meta.url)
+/** Every third worker cannot open a channel, so it uses a request for each exchange. */
+const WITHOUT_CHANNEL = 3
 const DRAIN_SECONDS = 60
 /** A worker that still drains after this is killed, as by an orchestrator. A slow outer step may keep it that long. */
 const GRACE_MS = 45_000
@@ -37,6 +39,7 @@ export class Deployment implements AsyncDisposable {
   #spareGateway: Promise<Gateway> | undefined
   #spareWorker: WorkerProcess | undefined
   #names = 0
+  #added = 0
 
   constructor(options: DeploymentOptions) {
     this.#options = options
@@ -44,7 +47,7 @@ export class Deployment implements AsyncDisposable {
     this.broken.catch(() => {})
   }
 
-  /** The number of requests that each gateway has got. */
+  /** The number of requests and channels that each gateway has got. */
   get served(): number[] {
     return [...this.#proxy.served.values()]
   }
@@ -60,6 +63,12 @@ export class Deployment implements AsyncDisposable {
   async prepare(): Promise<void> {
     this.#spareWorker ??= this.#startWorker()
     await (this.#spareGateway ??= this.#startGateway())
+  }
+
+  /** The indexes of the gateways that hold a worker's channel. */
+  get withChannels(): number[] {
+    const held = this.#proxy.channels()
+    return this.#gateways.flatMap(({ url }, index) => (held.includes(url) ? [index] : []))
   }
 
   isServing(name: string): boolean {
@@ -104,7 +113,8 @@ export class Deployment implements AsyncDisposable {
 
   #addWorker(worker: WorkerProcess): void {
     this.#workers.push(worker)
-    worker.serve({ url: this.#proxy.url, ...WORKER_OPTIONS })
+    const url = ++this.#added % WITHOUT_CHANNEL === 2 ? this.#proxy.urlWithoutUpgrades : this.#proxy.url
+    worker.serve({ url, ...WORKER_OPTIONS })
     void worker.closed.then((code) => {
       if (this.#workers.includes(worker))
         this.#broken.reject(new Error(`${worker.name} has exited with ${code}.\n${worker.log}`))
