@@ -50,14 +50,33 @@ export async function startNginx(options: NginxOptions): Promise<ProxyServer & {
     .replace('443 ssl;', () => `${hostIn(namespace)}:${port} ssl; ${directives}`)
     .replace('http://127.0.0.1:4002;', `http://${upstream};`)
     .replaceAll('/etc/ssl/', '')
-  const spools = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path spool;`)
-  const config = `daemon off; pid pid; error_log log notice; events {} http { access_log log; ${spools.join(' ')} ${block} }`
-  for (const [name, text] of Object.entries({ config, 'ca.crt': ca, 'mesh.crt': cert, 'mesh.key': key })) {
+  for (const [name, text] of Object.entries({ 'ca.crt': ca, 'mesh.crt': cert, 'mesh.key': key })) {
     await writeFile(join(folder.path, name), text)
   }
-  const command = ['nginx', '-p', folder.path, '-c', 'config', '-e', 'log']
-  const server = await run({ command, folder, namespace, port, ready: 'start worker process ', stopSignal: 'SIGTERM' })
-  return { ...server, caFile: join(folder.path, 'ca.crt') }
+  return { ...(await runNginx(block, { folder, namespace, port })), caFile: join(folder.path, 'ca.crt') }
+}
+
+/** Runs a round-robin balancer without TLS, which keeps the client's Host. `directives` go beside its `proxy_pass`. Needs `nginx`. */
+export async function startNginxBalancer(urls: readonly string[], directives = ''): Promise<ProxyServer> {
+  const port = await freePort()
+  const upstream = `upstream backends { ${urls.map((url) => `server ${new URL(url).host};`).join(' ')} }`
+  const server = `server { listen 127.0.0.1:${port}; location / { proxy_pass http://backends; proxy_set_header Host $http_host; ${directives} } }`
+  // Without this, the old process would keep its connections after a reload for as long as they last.
+  const main = 'worker_shutdown_timeout 1s;'
+  return runNginx(`${upstream} ${server}`, { folder: await temporaryFolder(), namespace: undefined, port }, main)
+}
+
+async function runNginx(
+  http: string,
+  place: Pick<Launch, 'folder' | 'namespace' | 'port'>,
+  main = ''
+): Promise<ProxyServer> {
+  const { path } = place.folder
+  const spools = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path spool;`)
+  const config = `daemon off; pid pid; error_log log notice; ${main} events {} http { access_log log; ${spools.join(' ')} ${http} }`
+  await writeFile(join(path, 'config'), config)
+  const command = ['nginx', '-p', path, '-c', 'config', '-e', 'log']
+  return run({ ...place, command, ready: 'start worker process ', stopSignal: 'SIGTERM' })
 }
 
 export interface ForwardProxyOptions extends Placement {

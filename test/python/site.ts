@@ -36,6 +36,10 @@ export class Program {
     return this.#child.pid!
   }
 
+  type(text: string): void {
+    this.#child.stdin.write(text)
+  }
+
   /** Fails at once if the program exits first. */
   until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     return until(what, () => {
@@ -56,7 +60,7 @@ export class Program {
   }
 }
 
-export type Gateway = Program & { readonly url: string }
+export type Gateway = Program & { readonly url: string; readonly peerId: string }
 
 export interface PythonOptions {
   /** The root of the release whose package it imports. Default: the working tree. */
@@ -86,7 +90,7 @@ export class Site implements AsyncDisposable {
     const address = `127.0.0.1:${await freePort()}`
     const cli = bundled(pathToFileURL(join(root, 'src/cli/main.ts'))).pathname
     const places = ['--listen', '127.0.0.1:0', '--bootstrap', String(this.node.multiaddrs[0]), '--http', address]
-    const gateway = this.#run(process.execPath, [cli, 'start', '--no-data', ...places], {})
+    const gateway = this.#run(process.execPath, [cli, 'start', '--no-data', '--name', address, ...places], {})
     const url = `http://${address}`
     const answers = (path: string): Promise<boolean> =>
       fetch(url + path).then(
@@ -94,7 +98,9 @@ export class Site implements AsyncDisposable {
         () => false
       )
     await gateway.until('the gateway', async () => (await answers('/healthz')) && answers('/replicated/counts'))
-    return Object.assign(gateway, { url })
+    const peer = () => this.node.peers().find(({ name }) => name === address)
+    await gateway.until("the gateway's name", () => peer() !== undefined)
+    return Object.assign(gateway, { url, peerId: String(peer()!.peerId) })
   }
 
   python(script: string, url: string, { root = ROOT, env }: PythonOptions = {}): Program {
