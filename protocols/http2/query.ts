@@ -102,6 +102,13 @@ const SELECTOR = {
 } as const
 
 export const PARAMETERS = {
+  agents: {
+    describe: ['boolean', 'Describe the agents and operations that the caller may use. The other parameters need it'],
+    name: ['array', 'Only the agents with this name or pattern; repeatable'],
+    tag: ['string', 'Only the agents with this tag'],
+    type: ['string', 'Only the agents that handle this message type by name'],
+    details: ['array', 'A type to describe in full, if its operation is otherwise a summary; repeatable']
+  },
   topic: { ...MESSAGE, durable: ['string', 'With replicated, answer once a majority of the control plane has it'] },
   messages: { ...ADDRESSED, durable: DURABLE, delivery: ['string', 'at-most-once, at-least-once or exactly-once'] },
   requests: { ...REQUEST, durable: DURABLE },

@@ -1,11 +1,14 @@
-/** Serves `GET /agents`, the list of agent names, with ETag-based long polling. */
+/** Serves `GET /agents`: the agents' names with ETag-based long polling, or their descriptions. */
 
 import { Media } from '../../../protocols/http2/constants.ts'
+import { problemOf } from '../../../protocols/http2/problem.ts'
+import { PARAMETERS, parseQuery } from '../../../protocols/http2/query.ts'
 import type { Timer } from '../../base/ports.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpExchange } from './listener/exchange.ts'
 import { preferencesOf } from './options.ts'
+import { refuse } from './refuse.ts'
 
 /** How often the list is checked for changes while a client waits. */
 const POLL_MS = 250
@@ -27,7 +30,14 @@ export class AgentListing {
     this.#components = components
   }
 
-  answer(exchange: HttpExchange): void {
+  answer(exchange: HttpExchange, caller = exchange.caller): void {
+    if (
+      caller !== undefined &&
+      parseQuery(exchange.path, { describe: PARAMETERS.agents.describe }, 'ignore').describe
+    ) {
+      this.#describe(exchange, caller).catch((error: unknown) => refuse(exchange, problemOf(error)))
+      return
+    }
     const known = exchange.headers['if-none-match']
     const { body, etag } = this.#list()
     const { wait = 0 } = known === etag ? preferencesOf(exchange.headers) : {}
@@ -45,6 +55,16 @@ export class AgentListing {
   withdraw(): void {
     this.#withdrawn = true
     this.#poll()
+  }
+
+  /** Unlike the names, descriptions depend on the caller's access rules. */
+  async #describe(exchange: HttpExchange, caller: string): Promise<void> {
+    const { describe: _, ...query } = parseQuery(exchange.path, PARAMETERS.agents)
+    const { peer, name } = this.#components
+    await using proxy = this.#components.proxyAgent(caller, { hops: 1 })
+    const descriptions = await proxy.discover(query)
+    const body = JSON.stringify({ peer, name, agents: descriptions.map((agent) => agent.name), descriptions })
+    exchange.answer(200, { 'content-type': Media.json, 'cache-control': 'no-store' }, body)
   }
 
   #poll(): void {

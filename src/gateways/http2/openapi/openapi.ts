@@ -47,7 +47,23 @@ const SCHEMAS = {
     { id: STRING, topic: STRING },
     { subscribers: INTEGER, sequence: INTEGER, status: { const: 'duplicate' } }
   ),
-  Agents: record({ peer: STRING, name: STRING, agents: { type: 'array', items: STRING } }),
+  Agents: record(
+    { peer: STRING, name: STRING, agents: { type: 'array', items: STRING } },
+    { descriptions: { type: 'array', items: ref('AgentDescription') } }
+  ),
+  AgentDescription: record(
+    {
+      name: STRING,
+      tags: { type: 'array', items: STRING },
+      operations: { type: 'array', items: ref('OperationDescription') },
+      instances: INTEGER
+    },
+    { description: STRING, instructions: STRING }
+  ),
+  OperationDescription: record(
+    { type: STRING, kind: { enum: ['message', 'request', 'stream'] } },
+    { description: STRING, input: {}, output: {}, metadata: {}, idempotent: BOOLEAN, digest: STRING }
+  ),
   Job: record(
     {
       id: STRING,
@@ -152,10 +168,10 @@ function callerPaths(): Record<string, object> {
   }
   const published = { 202: ok('Published', ref('Publication')), ...PARTIAL }
   const subscribed = { 200: { description: 'A CloudEvent per message', content: { [Media.events]: {} } } }
-  const listed = { 200: ok('The names', ref('Agents')) }
+  const listed = { 200: ok('The names, and on request the descriptions', ref('Agents')) }
   const resume = header('last-event-id', 'Resumes after this event')
   return {
-    '/agents': { get: operation('listAgents', 'List the agents', [], listed) },
+    '/agents': { get: operation('listAgents', 'List the agents', inQuery(PARAMETERS.agents), listed) },
     '/agents/{name}/messages': call('messages', 'send', 'Send a message', EVENTS),
     '/agents/{name}/requests': call('requests', 'request', 'Ask for a reply', EVENT),
     '/agents/{name}/streams': call('streams', 'stream', 'Ask for a stream', { ...EVENT, [Media.lines]: {} }),
