@@ -1,19 +1,21 @@
-"""Requests, messages, streams and publications.
+"""Requests, messages, streams, publications and discovery.
 
 Only one gateway knows such a call, so it is repeated only if it has not run, is `idempotent`, or is replicated.
 """
 
 import math
 import uuid
-from collections.abc import Mapping
-from typing import Any, Literal
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal, TypedDict
 
+from . import _traces
 from ._call import ANSWER_SECONDS, Call, Request, Session, parse
 from ._data import from_plain
 from ._drivers import Emit, Operation
 from ._events import STREAM_SILENCE_SECONDS, EventParser
 from ._http import Duration, MessageOptions, check_options, query_of, segment
-from .errors import error_of
+from .errors import MeshError, error_of
+from .records import AgentDescription, agent_of
 
 # Just above the time for which a handler may run by default.
 HANDLER_SECONDS = 31 * 60.0
@@ -43,6 +45,32 @@ class StreamOptions(_CallOptions, total=False):
 class RequestOptions(StreamOptions, total=False):
     durable: Literal["replicated"] | None
     """The request becomes a job, so that a repeat at any gateway gets the same reply."""
+
+
+class DiscoverOptions(TypedDict, total=False):
+    name: str | Sequence[str] | None
+    """A name, a pattern as in access rules, or several."""
+    tag: str | None
+    type: str | None
+    """A message type that the agent handles by name."""
+    details: Sequence[str] | None
+    """Types to describe in full, for a large hosted MCP server whose operations are otherwise summaries."""
+    timeout: Duration | None
+
+
+def discover(session: Session, options: Mapping[str, Any]) -> Operation[list[AgentDescription]]:
+    check_options("discover", options, DiscoverOptions)
+    call = Call(session, "Discovering agents", options.get("timeout"))
+    # A query string cannot express an empty list.
+    if options.get("name") in ([], (), set()):
+        return []
+    query = query_of({**options, "timeout": None, "describe": True})
+    # During an upgrade, a balancer may also have gateways that send only the names.
+    for _ in range(5):
+        listing = (yield from call.ask(Request("GET", f"/agents?{query}")))[1]
+        if "descriptions" in listing:
+            return [agent_of(raw) for raw in listing["descriptions"]]
+    raise MeshError("ERR_UNSUPPORTED", "`discover()` needs gateways of 0.5.0 or later. Upgrade them all.")
 
 
 def request(session: Session, agent: str, data: object, returns: Any, options: Mapping[str, Any]) -> Operation[Any]:
@@ -84,9 +112,17 @@ def _timeout_of(call: Call) -> float | None:
 
 
 def stream(session: Session, agent: str, data: object, returns: Any, options: Mapping[str, Any]) -> Operation[None]:
+    """The stream belongs to the trace in which it was created, wherever it is read."""
+    return _stream(session, agent, data, returns, options, _traces.current())
+
+
+def _stream(
+    session: Session, agent: str, data: object, returns: Any, options: Mapping[str, Any], trace: dict[str, str]
+) -> Operation[None]:
     """Once the response has begun, a repeat would give the caller its parts again."""
     check_options("stream", options, StreamOptions)
     call = Call(session, f'The stream from agent "{agent}"', options.get("timeout"), runs_handler=True)
+    call.trace = trace
 
     def attempt() -> Operation[object]:
         # Unlike /streams, this route takes bytes as one value.

@@ -10,9 +10,10 @@ from typing import Any, TypeVar
 
 import httpx
 
+from . import _traces
 from ._data import to_plain
 from ._drivers import Open, Operation, Pause, Read
-from ._http import Duration, milliseconds
+from ._http import Duration, Gateway, milliseconds
 from ._thrown import has_permanent_cause
 from ._uploads import DEADLINE, UploadTimeout
 from .errors import MeshError, MeshTimeout, error_of
@@ -43,7 +44,7 @@ _BYTES = "application/octet-stream"
 class Session:
     """What the calls of one client share."""
 
-    url: str
+    gateway: Gateway
     has_succeeded: bool = False
 
 
@@ -74,11 +75,17 @@ class Call:
         self._action = action
         self._runs_handler = runs_handler
         self._seconds = math.inf if timeout is None else milliseconds(timeout, "`timeout`") / 1000
+        self._is_first = True
+        self.restart()
+        self.trace = _traces.current()
+        self.is_uncertain = False
+        """A request has failed that may have had its effect."""
+
+    def restart(self) -> None:
+        """Begins the timeout and the limit on an outage anew."""
         self._deadline = time.monotonic() + self._seconds
         self._outage_start: float | None = None
         self._failures = 0
-        self.is_uncertain = False
-        """A request has failed that may have had its effect."""
 
     @property
     def left(self) -> float:
@@ -149,8 +156,11 @@ class Call:
         silence = min(request.silence, self.left + GRACE_SECONDS)
         timeout = httpx.Timeout(silence, connect=min(silence, CONNECT_SECONDS))
         extensions = {DEADLINE: self._deadline + GRACE_SECONDS}
+        # A call may poll for days, so only its first request is logged.
+        is_logged, self._is_first = self._is_first, False
+        headers = {**self.trace, **request.headers}
         response: httpx.Response = yield from self._perform(
-            Open(request.method, request.url, request.headers, request.content, timeout, extensions)
+            Open(request.method, request.url, headers, request.content, timeout, extensions, is_logged)
         )
         if response.is_success:
             return response
@@ -175,8 +185,8 @@ class Call:
         try:
             return (yield effect)
         except (httpx.ConnectError, httpx.ConnectTimeout, httpx.ProxyError) as error:
-            problem = f"cannot connect to {self._session.url}: {error!r}. Check the URL, and that a gateway runs there"
-            failure = MeshError("ERR_PEER_UNREACHABLE", f"{self._action} {problem}.")
+            problem = f"{self._action} cannot connect to {self._session.gateway.url}: {error!r}."
+            failure = MeshError("ERR_PEER_UNREACHABLE", f"{problem} Check the URL, and that a gateway runs there.")
             failure.retryable = not has_permanent_cause(error)
             raise failure from error
         except UploadTimeout as error:

@@ -7,7 +7,7 @@ both clients share all their logic. It has at most one open response, which the 
 import asyncio
 import os
 import time
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator, Callable, Generator
 from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
 
@@ -29,6 +29,35 @@ class Open:
     content: bytes
     timeout: httpx.Timeout
     extensions: dict[str, Any]
+    is_logged: bool
+    """httpx logs the request at INFO. Only the private method `_transport_for_url()` leads past that."""
+
+    def request(self, client: httpx.Client | httpx.AsyncClient) -> httpx.Request:
+        return client.build_request(**{name: value for name, value in vars(self).items() if name != "is_logged"})
+
+    def send(self, client: httpx.Client) -> httpx.Response:
+        request = self.request(client)
+        if self.is_logged:
+            return client.send(request, stream=True)
+        for hook in client.event_hooks["request"]:
+            hook(request)
+        return _received(client, request, client._transport_for_url(request.url).handle_request(request))
+
+    async def send_async(self, client: httpx.AsyncClient) -> httpx.Response:
+        request = self.request(client)
+        if self.is_logged:
+            return await client.send(request, stream=True)
+        for hook in client.event_hooks["request"]:
+            await hook(request)
+        return _received(client, request, await client._transport_for_url(request.url).handle_async_request(request))
+
+
+def _received(
+    client: httpx.Client | httpx.AsyncClient, request: httpx.Request, response: httpx.Response
+) -> httpx.Response:
+    response.request = request
+    client.cookies.extract_cookies(response)
+    return response
 
 
 class Read:
@@ -66,15 +95,16 @@ def _only(operation: Operation[Any]) -> Operation[None]:
 class Driver:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        # A forked process must not use its parent's connections.
-        self._clients = {os.getpid(): gateway.client()}
+        # A forked process must not use its parent's connections, and a test may give `gateway` another node.
+        self._clients: dict[tuple[int, Callable[[], httpx.Client]], httpx.Client] = {}
 
     def run(self, operation: Operation[T]) -> T:
         results: list[T] = list(self.iterate(_only(operation)))
         return results[0]
 
     def iterate(self, operation: Operation[None]) -> Generator[Any, None, None]:
-        client = self._clients.get(os.getpid()) or self._clients.setdefault(os.getpid(), self._gateway.client())
+        key = (os.getpid(), self._gateway.client)
+        client = self._clients.get(key) or self._clients.setdefault(key, self._gateway.client())
         response = httpx.Response(204)
         outcome: Any = None
         try:
@@ -86,7 +116,7 @@ class Driver:
                 try:
                     if isinstance(effect, Open):
                         response.close()
-                        response = outcome = client.send(client.build_request(**vars(effect)), stream=True)
+                        response = outcome = effect.send(client)
                         chunks = response.iter_bytes()
                     elif isinstance(effect, Pause):
                         response.close()
@@ -99,15 +129,16 @@ class Driver:
             response.close()
 
     def close(self) -> None:
-        if client := self._clients.pop(os.getpid(), None):
-            client.close()
+        for key in list(self._clients):
+            if key[0] == os.getpid() and (client := self._clients.pop(key, None)):
+                client.close()
 
 
 class AsyncDriver:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         # A connection belongs to one event loop, and a program may call asyncio.run() many times.
-        self._pools: dict[asyncio.AbstractEventLoop, Connections] = {}
+        self._pools: dict[tuple[asyncio.AbstractEventLoop, object], Connections] = {}
 
     async def run(self, operation: Operation[T]) -> T:
         results: list[T] = [result async for result in self.iterate(_only(operation))]
@@ -126,7 +157,7 @@ class AsyncDriver:
                     try:
                         if isinstance(effect, Open):
                             await response.aclose()
-                            response = outcome = await client.send(client.build_request(**vars(effect)), stream=True)
+                            response = outcome = await effect.send_async(client)
                             chunks = response.aiter_bytes()
                         elif isinstance(effect, Pause):
                             await response.aclose()
@@ -139,14 +170,15 @@ class AsyncDriver:
                 await response.aclose()
 
     async def close(self) -> None:
-        if pool := self._pools.pop(asyncio.get_running_loop(), None):
-            await pool.aclose()
+        for key in list(self._pools):
+            if key[0] is asyncio.get_running_loop() and (pool := self._pools.pop(key, None)):
+                await pool.aclose()
 
     def _pool(self) -> Connections:
-        loop = asyncio.get_running_loop()
-        if loop not in self._pools:
+        key = (asyncio.get_running_loop(), self._gateway.client)
+        if key not in self._pools:
             for other in list(self._pools):
-                if other.is_closed():
+                if other[0].is_closed():
                     self._pools.pop(other, None)
-            self._pools[loop] = Connections(self._gateway)
-        return self._pools[loop]
+            self._pools[key] = Connections(self._gateway)
+        return self._pools[key]

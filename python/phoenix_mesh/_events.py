@@ -2,8 +2,9 @@
 
 from typing import NamedTuple
 
-# A gateway sends a comment every 15 s.
-STREAM_SILENCE_SECONDS = 45.0
+# A gateway sends a comment this often.
+HEARTBEAT_SECONDS = 15.0
+STREAM_SILENCE_SECONDS = 3 * HEARTBEAT_SECONDS
 
 
 class Event(NamedTuple):

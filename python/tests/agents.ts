@@ -2,12 +2,33 @@
 
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Node } from '../../src/index.ts'
+import { defineAgent, type Node } from '../../src/index.ts'
+
+const EXOTIC = {
+  values: [new Date(0), -(2n ** 70n), Number.NaN, -0, undefined, Uint8Array.of(1, 2), { $set: 1 }, { $ref: 1 }],
+  containers: [
+    new Map([[1, new Set([2n])]]),
+    Float32Array.of(1.5, Infinity),
+    BigInt64Array.of(-1n),
+    new ArrayBuffer(2)
+  ],
+  absent: undefined
+}
+
+const SHOP = defineAgent({
+  name: 'shop',
+  description: 'Sells tea.',
+  tags: ['retail'],
+  requests: { price: { description: 'Quotes a price.', input: { type: 'string' }, output: { type: 'number' } } },
+  messages: { restock: {} }
+})
 
 export default async function (node: Node): Promise<void> {
   /** How often a handler has run, or a publication has arrived, with each text as its data. */
   const counts = new Map<unknown, number>()
   const count = (data: unknown): number => counts.set(data, (counts.get(data) ?? 0) + 1).get(data)!
+  /** The trace context of the last message with each text as its data. */
+  const traces = new Map<unknown, unknown>()
   const agent = await node.agent('typescript', {
     handle: {
       echo: (message) => message.data,
@@ -16,10 +37,24 @@ export default async function (node: Node): Promise<void> {
       fail: (message) => {
         throw Object.assign(new RangeError(`failure ${count(message.data)}`), { code: 'E_RANGE' })
       },
-      hang: (_, ctx) => once(ctx.signal, 'abort')
+      hang: (_, ctx) => once(ctx.signal, 'abort'),
+      trace: (message) => void traces.set(message.data, message.trace),
+      traced: (message) => traces.get(message.data) ?? null,
+      /** Sends the request in its data. */
+      relay: async (message): Promise<unknown> => {
+        const [to, type, data] = message.data as string[]
+        return (await agent.request(to!, data, { type: type! })).data
+      },
+      /** Publishes values that JSON cannot express, and also returns them. */
+      exotic: async (message): Promise<unknown> => {
+        await agent.publish(message.data as string, EXOTIC)
+        return EXOTIC
+      }
     },
     receive: {
       tally: (message) => void count(message.data),
+      note: (message) => void traces.set(message.data, message.trace),
+      parent: (_, ctx) => ctx.child('child', 'typescript', 1, { type: 'echo' }),
       slow: () => sleep(2_000),
       /** Reports each value of its data, and waits for the notification `next` in place of a null. */
       script: async (message, ctx) => {
@@ -39,5 +74,7 @@ export default async function (node: Node): Promise<void> {
       yield part
     }
   })
+  await node.agent(SHOP, { handle: { price: () => 3 }, receive: { restock: () => {} } })
+  await agent.subscribe('traced', (message) => void traces.set(message.data, message.trace)).ready
   await agent.subscribe('python.>', (message) => void count(message.data))
 }

@@ -2,17 +2,17 @@
 
 import asyncio
 import inspect
+import logging
 import os
 import socket
 import time
-import uuid
-from collections.abc import AsyncGenerator, Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import pytest
+from clients import AGENT, Connect, Letter, error_from, once
 from cluster import Cluster, Fault, Node, Proxy, until
 from provider import Provider
 
@@ -28,94 +28,10 @@ from phoenix_mesh import (
     _call,
     _job_calls,
 )
+from phoenix_mesh.async_client import AsyncJobs
+from phoenix_mesh.client import Jobs
 
-AGENT = "typescript"
-
-
-@dataclass
-class Letter:
-    name: str
-    sent: datetime
-
-
-class Blocking:
-    """Gives an asynchronous client or handle the interface of the blocking one."""
-
-    def __init__(self, target: object, loop: asyncio.AbstractEventLoop) -> None:
-        self._target, self._loop = target, loop
-
-    def __getattr__(self, name: str) -> Any:
-        member = getattr(self._target, name)
-        return (lambda *args, **options: self._adapt(member(*args, **options))) if callable(member) else member
-
-    def _adapt(self, value: Any) -> Any:
-        if inspect.iscoroutine(value):
-            value = self._loop.run_until_complete(value)
-        if inspect.isasyncgen(value):
-            return self._iterate(value)
-        return Blocking(value, self._loop) if isinstance(value, AsyncJobHandle) else value
-
-    def _iterate(self, values: AsyncGenerator[Any, None]) -> Iterator[Any]:
-        try:
-            while True:
-                yield self._loop.run_until_complete(anext(values))
-        except StopAsyncIteration:
-            return
-        finally:
-            self._loop.run_until_complete(values.aclose())
-
-
-Connect = Callable[..., Mesh]
-
-
-@pytest.fixture(params=["blocking", "asyncio"])
-def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
-    loop = asyncio.new_event_loop()
-    clients: list[Any] = []
-
-    def create(*args: Any, **options: Any) -> Mesh:
-        is_blocking = request.param == "blocking"
-        clients.append(Mesh(*args, **options) if is_blocking else Blocking(AsyncMesh(*args, **options), loop))
-        return cast(Mesh, clients[-1])
-
-    yield create
-    for client in clients:
-        client.close()
-    loop.run_until_complete(loop.shutdown_asyncgens())
-    loop.close()
-
-
-@pytest.fixture
-def mesh(connect: Connect, proxy: Proxy) -> Mesh:
-    return connect(proxy.url)
-
-
-@pytest.fixture
-def text() -> str:
-    return str(uuid.uuid4())
-
-
-def once(proxy: Proxy, part: str, fault: Fault, before: Callable[[], object] = lambda: None) -> None:
-    """Applies the fault to the next request that contains `part`. `before` delays the request after it."""
-
-    def later(_request: str) -> Fault:
-        proxy.fault = lambda _request: None
-        before()
-        return None
-
-    def first(request: str) -> Fault:
-        if part not in request:
-            return None
-        proxy.fault = later
-        return fault
-
-    proxy.fault = first
-
-
-def error_from(call: Callable[[], object]) -> MeshError:
-    with pytest.raises(MeshError) as caught:
-        call()
-    return caught.value
+pytest_plugins = ["clients"]
 
 
 def progress_in(updates: list[JobUpdate]) -> list[Any]:
@@ -212,6 +128,21 @@ def test_waiting_for_an_agent_without_workers_warns_once(
     job = mesh.submit(agent, type="any")
     error_from(lambda: job.result(timeout=1))
     assert [agent in message for message in caplog.messages] == [True]
+
+
+def test_a_call_logs_only_its_first_request(
+    mesh: Mesh, proxy: Proxy, agent: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_job_calls, "POLL_SECONDS", 0.01)
+    job = mesh.submit(AGENT, type="echo", delay=0.3)
+    caplog.set_level(logging.INFO, "httpx")
+    for call in (job.result, lambda: list(job.watch()), lambda: mesh.subscribe(agent)):
+        caplog.clear()
+        proxy.requests.clear()
+        proxy.fault = lambda _request: "refuse" if len(proxy.requests) < 4 else None
+        call()
+        assert len(proxy.requests) >= 4
+        assert [one.name for one in caplog.records].count("httpx") == 1
 
 
 def test_a_lost_answer_does_not_repeat_a_submission_or_a_notification(mesh: Mesh, proxy: Proxy, text: str) -> None:
@@ -468,7 +399,7 @@ def test_cancelling_a_task_cancels_its_request(proxy: Proxy, text: str) -> None:
     asyncio.run(main())
 
 
-@pytest.mark.parametrize(("blocking", "twin"), [(Mesh, AsyncMesh), (JobHandle, AsyncJobHandle)])
+@pytest.mark.parametrize(("blocking", "twin"), [(Mesh, AsyncMesh), (JobHandle, AsyncJobHandle), (Jobs, AsyncJobs)])
 def test_both_clients_take_the_same_arguments(blocking: type, twin: type) -> None:
     def methods(kind: type) -> object:
         return {name: inspect.signature(one).parameters for name, one in vars(kind).items() if name[0] != "_"}
@@ -484,5 +415,6 @@ if TYPE_CHECKING:
         assert_type(job.result(list[Letter]), list[Letter])
         assert_type(job.result(), Any)
         job.result(Letter | None)
+        assert_type((await anext(await mesh.subscribe("a", returns=Letter))).data, Letter)
         assert_type(await mesh.request("a", type="b", returns=Letter), Letter)
         await mesh.submit("a", maxRetries=1)  # type: ignore[call-arg]
