@@ -101,7 +101,12 @@ export type CommandRequest = Readonly<f.Infer<typeof REQUEST>>
 
 /** Throws `ERR_MALFORMED`. */
 export function parseCommands(body: Uint8Array, limit?: DecodeLimit): CommandRequest {
-  return f.parse(REQUEST, parsePlain(body, limit), 'commands')
+  return readCommands(parsePlain(body, limit))
+}
+
+/** Like `parseCommands`, for JSON that is parsed already. */
+export function readCommands(value: unknown): CommandRequest {
+  return f.parse(REQUEST, value, 'commands')
 }
 
 export interface DataMembers {

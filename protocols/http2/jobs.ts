@@ -56,6 +56,8 @@ const UPDATE = {
   wait: f.optional(f.count),
   /** The calling gateway could take over the job. */
   canTake: f.optional(f.flag),
+  /** The worker's channel now ends at the calling gateway, so the job should move there. */
+  follows: f.optional(f.flag),
   /** Set for a sleep, a wait, or a step with `uses`. It identifies the call in a later `release`. */
   hold: f.optional(TEXT)
 }

@@ -21,7 +21,8 @@ export const JOB_ACTIONS = [
   'child',
   'sleep',
   'wait',
-  'commands'
+  'commands',
+  'fetch'
 ] as const
 
 export type JobAction = (typeof JOB_ACTIONS)[number]
@@ -30,7 +31,7 @@ export type JobAction = (typeof JOB_ACTIONS)[number]
 export type Route =
   | Resource
   | ReplicatedRoute
-  | { readonly kind: 'jobs'; readonly agent: string }
+  | { readonly kind: 'jobs' | 'channel'; readonly agent: string }
   | { readonly kind: 'job'; readonly id: string; readonly action: JobAction }
   | { readonly kind: 'openapi' }
 
@@ -42,8 +43,9 @@ export function routeOf(pathAndQuery: string): Route | undefined {
   const [, id, last] = /^\/jobs\/([^/]+)\/([^/]+)$/.exec(path) ?? []
   const action = JOB_ACTIONS.find((known) => known === last)
   if (action !== undefined) return { kind: 'job', id: id!, action }
-  const agent = decode(/^\/agents\/([^/]+)\/jobs$/.exec(path)?.[1] ?? '')
-  if (agent) return { kind: 'jobs', agent }
+  const [, name = '', kind] = /^\/agents\/([^/]+)\/(jobs|channel)$/.exec(path) ?? []
+  const agent = decode(name)
+  if (agent) return { kind: kind as 'jobs' | 'channel', agent }
   const [, parent = path, segment] = /^(\/agents\/[^/]+\/[^/]+)\/([^/]+)$/.exec(path) ?? []
   const resource = resourceOf(parent)
   if (segment === undefined) return resource

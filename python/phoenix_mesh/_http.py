@@ -1,6 +1,8 @@
 """Connections to a gateway, and the query strings of its routes."""
 
+import contextlib
 import ipaddress
+import json
 import math
 import os
 import re
@@ -90,11 +92,65 @@ class Gateway:
 
     def client(self) -> httpx.Client:
         """A new client, which the caller closes."""
-        return httpx.Client(**self._settings, event_hooks={"request": [prepare]})
+        return _Client(**self._settings)
 
     def async_client(self, cookies: CookieJar) -> httpx.AsyncClient:
         """A new client for one event loop, which the caller closes."""
-        return httpx.AsyncClient(**self._settings, cookies=cookies, event_hooks={"request": [prepare_async]})
+        return _AsyncClient(**self._settings, cookies=cookies)
+
+    def websocket(self, path: str) -> dict[str, Any]:
+        """The arguments of websockets' connect()."""
+        return {
+            "uri": "ws" + str(self.url).removeprefix("http").removesuffix("/") + path,
+            "additional_headers": self._settings["headers"],
+            "proxy": self._settings["trust_env"] or None,
+            **({"ssl": self._settings["verify"]} if self.url.scheme == "https" else {}),
+        }
+
+
+class _Client(httpx.Client):
+    """httpx logs each request at INFO, and only a process-wide setting could stop that. So this goes past that code."""
+
+    def send(self, request: httpx.Request, *, stream: bool = False, **_: Any) -> httpx.Response:
+        _check_open(self)
+        prepare(request)
+        response = _received(self, request, self._transport_for_url(request.url).handle_request(request))
+        if not stream:
+            with contextlib.closing(response):
+                response.read()
+        return response
+
+
+class _AsyncClient(httpx.AsyncClient):
+    async def send(self, request: httpx.Request, *, stream: bool = False, **_: Any) -> httpx.Response:
+        _check_open(self)
+        await prepare_async(request)
+        response = _received(self, request, await self._transport_for_url(request.url).handle_async_request(request))
+        if not stream:
+            async with contextlib.aclosing(response):
+                await response.aread()
+        return response
+
+
+def _check_open(client: httpx.Client | httpx.AsyncClient) -> None:
+    if client.is_closed:
+        raise RuntimeError("Cannot send a request, because the client is closed.")
+
+
+def _received(
+    client: httpx.Client | httpx.AsyncClient, request: httpx.Request, response: httpx.Response
+) -> httpx.Response:
+    response.request = request
+    if "set-cookie" in response.headers:
+        client.cookies.extract_cookies(response)
+    return response
+
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+def to_json(value: Any) -> bytes:
+    return _ENCODER.encode(value).encode(errors="backslashreplace")
 
 
 def error_in(response: httpx.Response) -> MeshError:

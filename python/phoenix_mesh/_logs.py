@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Hashable
 from typing import Any
 
-from ._channel import log
+log = logging.getLogger("phoenix_mesh")
 
 _TRACEBACK_INTERVAL_SECONDS = 600
 

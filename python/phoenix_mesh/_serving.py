@@ -2,36 +2,55 @@
 
 import asyncio
 import contextlib
-import json
-import re
 import threading
 import time
+import uuid
+from collections.abc import Coroutine, Sequence
+from dataclasses import dataclass
+from typing import Any
 
 import httpx
 
 from ._attempt import Attempt, Event, Frame
-from ._channel import Channel, is_outage, log
+from ._channel import Channel
 from ._connections import Connections
+from ._dialer import Dialer
 from ._frames import start_frame
 from ._handlers import Handler
-from ._http import Gateway, error_in, segment
-from ._logs import FailureLog, announce
+from ._http import Gateway, query_of, segment, to_json
+from ._logs import FailureLog, announce, log
 from ._loop import Quiet
+from ._pulls import Pulls
 from ._slots import Slots
+from ._socket import Item, Socket
 from .job import AsyncJob, Job
 
 _MAX_PULLS = 4
-# Breaking off a pull could drop a job that is on its way, so a short wait bounds the time to stop.
-_PULL = {"prefer": "wait=2"}
-_PULL_TIMEOUT = httpx.Timeout(15, connect=2)
-_JOB_ID = re.compile(rb'\{"id":"([^"]+)"')
-# The least time between two notices that a job is still arriving.
-_NOTICE_SECONDS = 0.5
 # After the drain, the time for telling the gateways and for the handlers' `finally` blocks.
 LAST_SECONDS = 2
-# A broken worker fails quickly, and would take most jobs from the healthy ones if it did not pause.
-_FREE_FAILURES = 3
-_MAX_PAUSE_SECONDS = 5
+# Half of what a gateway takes in one message.
+_MAX_DESCRIPTION_BYTES = 2**19
+
+
+@dataclass(frozen=True)
+class Settings:
+    """`lease` and `max_duration` are in ms."""
+
+    agent: str
+    concurrency: int
+    lease: int
+    max_duration: int | None
+    idempotent: bool
+
+
+@dataclass(frozen=True)
+class Membership:
+    """A worker's place in a queue group."""
+
+    pattern: str
+    queue: str
+    durable: bool
+    handler: Handler
 
 
 class Serving:
@@ -39,31 +58,36 @@ class Serving:
 
     def __init__(
         self,
-        agent: str,
+        settings: Settings,
         gateway: Gateway,
         connections: Connections,
-        path: str,
         handlers: dict[str, Handler],
-        concurrency: int,
+        memberships: Sequence[Membership] = (),
     ) -> None:
         self.loop = asyncio.get_running_loop()
-        self._agent = agent
+        self._settings = settings
         self._gateway = gateway
-        self._connections = connections
-        self._url = connections.url_of(path)
         self._handlers = handlers
-        self._pull_count = min(concurrency, _MAX_PULLS)
-        self._slots = Slots(concurrency)
+        self._memberships = memberships
+        self._hello = _hello_of(settings, handlers, memberships)
+        path = f"/agents/{segment(settings.agent)}"
+        self._dialer = Dialer(gateway, connections, f"{path}/channel", settings.lease / 1000, self)
+        self._pulls = Pulls(connections, f"{path}/jobs?{_pull_query(settings, handlers)}", self._pull_answered)
+        self._slots = Slots(settings.concurrency, self._slots_changed)
         self._quiet = Quiet()
         self._failure_log = FailureLog()
         self._attempts: dict[Attempt, asyncio.Task[None]] = {}
-        self._stopping = self.loop.create_future()
-        self._hurrying = self.loop.create_future()
-        self._failures = 0
-        self._has_pulled = False
-        self._problem: str | None = None
+        # The pulls and downloads on the routes.
+        self._arrivals: set[asyncio.Task[None]] = set()
+        self._open_pulls = 0
+        self._refusal: str | None = None
+        self._stopping: asyncio.Future[None] = self.loop.create_future()
+        self._hurrying: asyncio.Future[None] = self.loop.create_future()
+        self._error: BaseException | None = None
 
     def stop(self, count: int) -> None:
+        if count > 0 and not self._stopping.done() and (socket := self._dialer.socket) is not None:
+            socket.send(b'{"op":"leave"}')
         for future in (self._stopping, self._hurrying)[:count]:
             if not future.done():
                 future.set_result(None)
@@ -71,136 +95,180 @@ class Serving:
     async def run(self, drain_seconds: float) -> None:
         ended = threading.Event()
         threading.Thread(target=self._keep_leases, args=(ended,), daemon=True).start()
-        pulls = [asyncio.create_task(self._pull_all()) for _ in range(self._pull_count)]
+        dialing = self._spawn(self._dialer.run())
         try:
-            await asyncio.wait([self._stopping, *pulls], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([self._stopping])
         finally:
             try:
                 self.stop(1)
-                if self._has_pulled:
-                    announce(f"Stopping agent {self._agent!r}. Running handlers have up to {drain_seconds:g} s.")
-                await self._drain(pulls, "drain", drain_seconds, self._hurrying)
+                if self._pulls.has_served:
+                    announce(
+                        f"Stopping agent {self._settings.agent!r}. Running handlers have up to {drain_seconds:g} s."
+                    )
+                await self._drain("drain", drain_seconds, self._hurrying)
                 if self._attempts:
                     log.warning("%d jobs have outlasted `drain_timeout`, or reach no gateway.", len(self._attempts))
-                    await self._drain([], "now", LAST_SECONDS, self.loop.create_future())
+                    await self._drain("now", LAST_SECONDS, self.loop.create_future())
             finally:
                 ended.set()
-                for task in [*pulls, *self._attempts.values()]:
+                for task in [dialing, *self._arrivals, *self._attempts.values()]:
                     task.cancel()
-        for error in [pull.exception() for pull in pulls if pull.done() and not pull.cancelled()]:
-            if error is not None:
-                raise error
+                await asyncio.wait([dialing], timeout=LAST_SECONDS)
+        if self._error is not None:
+            raise self._error
 
-    async def _drain(
-        self, pulls: list[asyncio.Task[None]], how: str, seconds: float, end: asyncio.Future[None]
-    ) -> None:
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """An error of the task stops the worker."""
+
+        def ended(task: asyncio.Task[None]) -> None:
+            self._arrivals.discard(task)
+            if not task.cancelled() and task.exception() is not None:
+                self._error = self._error or task.exception()
+                self.stop(1)
+
+        task = self.loop.create_task(work)
+        task.add_done_callback(ended)
+        return task
+
+    async def _drain(self, how: str, seconds: float, end: asyncio.Future[None]) -> None:
         deadline = time.monotonic() + seconds
         for attempt in self._attempts:
             attempt.leave(how)
+        if how == "drain" and (socket := self._dialer.socket) is not None:
+            # A job may be on its way, and the gateway cannot take back a message that is sent at most once.
+            await asyncio.wait([end, socket.has_left], timeout=min(seconds, 2), return_when=asyncio.FIRST_COMPLETED)
         while not end.done() and (left := deadline - time.monotonic()) > 0:
-            tasks = [task for task in [*pulls, *self._attempts.values()] if not task.done()]
+            tasks = [task for task in [*self._arrivals, *self._attempts.values()] if not task.done()]
             if not tasks:
                 return
-            await asyncio.wait([end, *tasks], timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            everything: asyncio.Future[Any] = asyncio.ensure_future(asyncio.wait(tasks))
+            await asyncio.wait([end, everything], timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            everything.cancel()
 
-    async def _pull_all(self) -> None:
-        while not self._stopping.done():
-            room = asyncio.create_task(self._slots.begin_pull())
-            await asyncio.wait([room, self._stopping], return_when=asyncio.FIRST_COMPLETED)
-            room.cancel()
-            if self._failures > _FREE_FAILURES:
-                await self._pause(min(0.05 * 2 ** min(self._failures - _FREE_FAILURES, 10), _MAX_PAUSE_SECONDS))
-            if self._stopping.done():
-                return
-            pulled = await self._pull()
-            self._slots.end_pull(pulled is not None)
-            if pulled is not None:
-                self._start(pulled)
+    # ---- the channel -------------------------------------------------------------------------------------------------
 
-    async def _pause(self, seconds: float) -> None:
-        await asyncio.wait([self._stopping], timeout=seconds)
+    def hello(self) -> list[Item]:
+        return [self._hello, *([{"op": "leave"}] if self._stopping.done() else [])]
 
-    async def _pull(self) -> Event | None:
-        try:
-            async with (
-                self._connections.lend() as client,
-                client.stream("POST", self._url, headers=_PULL, timeout=_PULL_TIMEOUT) as response,
-            ):
-                body = await (self._download(response) if response.status_code == 200 else response.aread())
-            if response.status_code in (200, 204):
-                pulled: Event | None = json.loads(body) if response.status_code == 200 else None
-                if not self._has_pulled and not self._stopping.done():
-                    announce(f"Serving agent {self._agent!r} with the types {', '.join(map(repr, self._handlers))}.")
-                self._has_pulled, self._problem = True, None
-                return pulled
-            error = error_in(response)
-            if '"commands" is unknown' in error.message:
-                problem = "The gateway is older than 0.4.0. Upgrade it."
-            # Later on, one gateway may refuse what the others accept, as during the rotation of a token.
-            elif self._has_pulled or (is_outage(response.status_code) and response.status_code != 404):
-                problem = str(error)
-            else:
-                raise error
-        except (httpx.TransportError, ValueError) as error:
-            problem = repr(error)
-        is_repeated = self._problem is not None
-        if is_repeated and problem != self._problem:
-            log.warning("Cannot pull jobs from %s, and will keep trying. %s", self._gateway.url, problem)
-        # The next request may reach another gateway, so the first failure is neither logged nor waited out.
-        self._problem = problem if is_repeated else ""
-        await self._pause(0.5 if is_repeated else 0.01)
-        return None
+    def free(self) -> int:
+        return 0 if self._stopping.done() else max(0, self._slots.free - self._open_pulls)
 
-    async def _download(self, response: httpx.Response) -> bytearray:
-        """Keeps the lease while a job arrives. The gateway cannot see that behind a proxy that buffers the response."""
-        body = bytearray()
-        due = time.monotonic() + _NOTICE_SECONDS
-        notice: asyncio.Task[None] | None = None
-        try:
-            async for chunk in response.aiter_bytes():
-                body += chunk
-                if time.monotonic() >= due and (notice is None or notice.done()) and (found := _JOB_ID.match(body)):
-                    due = time.monotonic() + _NOTICE_SECONDS
-                    notice = asyncio.create_task(self._report_transfer(found[1].decode()))
-        finally:
-            if notice is not None:
-                notice.cancel()
-        return body
+    def connected(self) -> None:
+        if self._stopping.done() and (socket := self._dialer.socket) is not None:
+            socket.send(b'{"op":"leave"}')
+        self._slots_changed()
+        self._announce()
 
-    async def _report_transfer(self, id: str) -> None:
-        url = self._connections.url_of(f"/jobs/{segment(id)}/extend?transfer=true")
-        with contextlib.suppress(httpx.TransportError):
-            await self._connections.post(url, timeout=_PULL_TIMEOUT)
+    def take_job(self, socket: Socket, item: Item) -> None:
+        self._slots.expect()
+        if "pulled" in item:
+            self._start(item["pulled"], socket, item["job"])
+        else:
+            self._arrivals.add(self._spawn(self._fetch(item["id"])))
 
-    def _start(self, pulled: Event) -> None:
-        handler = self._handlers.get(pulled["event"]["type"]) or self._handlers["*"]
+    async def _fetch(self, id: str) -> None:
+        if (pulled := await self._pulls.fetch(id)) is None:
+            self._slots.expect(-1)
+        else:
+            self._start(pulled)
+
+    def _announce(self) -> None:
+        if not self._pulls.has_served and not self._stopping.done():
+            work = [f"the types {', '.join(map(repr, self._handlers))}"] if self._handlers else []
+            if self._memberships and self._dialer.socket is not None:
+                work.append(f"the topics {', '.join(repr(one.pattern) for one in self._memberships)}")
+            announce(f"Serving agent {self._settings.agent!r} with {' and '.join(work)}.")
+        self._pulls.has_served = True
+
+    # ---- the routes --------------------------------------------------------------------------------------------------
+
+    def fall_back(self, reason: str) -> None:
+        self._refusal = reason
+        if self._memberships:
+            log.error(
+                "The worker gets no publications until a gateway of 0.5.0 or later accepts its WebSocket. %s", reason
+            )
+        self._slots_changed()
+
+    def _slots_changed(self) -> None:
+        if (socket := self._dialer.socket) is not None:
+            return socket.flush_soon()
+        while self._dialer.is_refused and self._handlers and self._open_pulls < _MAX_PULLS and self.free() > 0:
+            self._open_pulls += 1
+            self._arrivals.add(self._spawn(self._pull()))
+
+    async def _pull(self) -> None:
+        pulled = await self._pulls.pull()
+        self._open_pulls -= 1
+        self._slots.expect(pulled is not None)
+        if pulled is not None:
+            self._start(pulled)
+
+    def _pull_answered(self) -> None:
+        if self._refusal is not None:
+            advice = "It needs a gateway of 0.5.0 or later, and proxies that pass the headers Upgrade and Connection."
+            log.warning("The worker uses slower HTTP requests in place of a WebSocket. %s %s", advice, self._refusal)
+            self._refusal = None
+        self._announce()
+
+    # ---- attempts ----------------------------------------------------------------------------------------------------
+
+    def _start(self, pulled: Event, socket: Socket | None = None, number: int = 0) -> None:
+        if "subscription" in pulled:
+            handler = self._memberships[pulled["subscription"]].handler
+        else:
+            handler = self._handlers.get(pulled["event"]["type"]) or self._handlers["*"]
 
         def start(frame: Frame, event: Event) -> None:
             start_frame(frame, event, handler, job)
 
-        attempt = Attempt(
-            pulled, Channel(self._connections, pulled), self._slots, self._quiet, self._failure_log, start
-        )
+        channel = Channel(self._dialer, pulled, socket, number)
+        attempt = Attempt(pulled, channel, self._slots, self._quiet, self._failure_log, start)
         job = AsyncJob(attempt) if handler.is_async else Job(attempt)
         if self._stopping.done():
             attempt.leave("drain")
-        self._attempts[attempt] = asyncio.create_task(self._run_attempt(attempt))
+        self._attempts[attempt] = self.loop.create_task(self._run_attempt(attempt))
 
     async def _run_attempt(self, attempt: Attempt) -> None:
         try:
             await attempt.run()
-            self._failures = self._failures + 1 if attempt.has_failed else 0
         finally:
             del self._attempts[attempt]
 
     def _keep_leases(self, ended: threading.Event) -> None:
         """Runs in a thread, because a handler may block the event loop for longer than a lease."""
+        lease = self._settings.lease / 1000
         with self._gateway.client() as client:
-            while not ended.wait(0.2):
+            while not ended.wait(max(0.05, min(1, lease / 15))):
                 for attempt in self._attempts.copy():
                     channel = attempt.channel
-                    if attempt.is_over or time.monotonic() < channel.contact + channel.lease / 3:
+                    if attempt.is_over or ended.is_set() or time.monotonic() < channel.contact + lease / 3:
                         continue
                     with contextlib.suppress(httpx.TransportError):
-                        if client.post(f"{channel.path}/extend", timeout=channel.lease / 4).status_code in (204, 410):
+                        if client.post(f"{channel.path}/extend", timeout=lease / 4).status_code in (204, 410):
                             channel.contact = time.monotonic()
+
+
+def _pull_query(settings: Settings, handlers: dict[str, Handler]) -> str:
+    streams = [name for name, handler in handlers.items() if handler.is_stream]
+    times = {"lease": settings.lease / 1000, "max_duration": settings.max_duration and settings.max_duration / 1000}
+    options = {"idempotent": settings.idempotent or None, "commands": True, "type": list(handlers), "stream": streams}
+    return query_of(times | options)
+
+
+def _hello_of(settings: Settings, handlers: dict[str, Handler], memberships: Sequence[Membership]) -> Item:
+    bare = [{"type": name, "stream": handler.is_stream} for name, handler in handlers.items()]
+    operations = [one | handler.describe() for one, handler in zip(bare, handlers.values(), strict=True)]
+    if len(to_json(operations)) > _MAX_DESCRIPTION_BYTES:
+        log.warning("The schemas of the handlers exceed %d bytes, so discovery shows none.", _MAX_DESCRIPTION_BYTES)
+        operations = bare
+    hello = {
+        "op": "hello",
+        "worker": uuid.uuid4().hex,
+        "concurrency": settings.concurrency,
+        "lease": settings.lease,
+        "idempotent": settings.idempotent,
+        "operations": operations,
+        "subscriptions": [{"pattern": one.pattern, "queue": one.queue, "durable": one.durable} for one in memberships],
+    }
+    return hello | ({} if settings.max_duration is None else {"maxDuration": settings.max_duration})

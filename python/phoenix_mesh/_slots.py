@@ -1,8 +1,9 @@
 """Bounds the jobs that a worker runs at a time."""
 
 import asyncio
-import contextlib
-import time
+import contextvars
+from collections import deque
+from collections.abc import Callable
 
 # How long jobs that go on after a wait queue for a slot while none becomes free.
 _STALL_SECONDS = 3
@@ -15,50 +16,68 @@ class Slots:
     a lock that they hold.
     """
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, changed: Callable[[], None]) -> None:
+        """`changed` is called when `free` may have changed."""
         self._limit = limit
+        self._changed = changed
+        self._loop = asyncio.get_running_loop()
         self._used = 0
-        self._pulls = 0
-        self._returning = 0
-        self._arriving = 0
-        self._changed = asyncio.Event()
+        self._expected = 0
+        self._new: deque[asyncio.Future[None]] = deque()
+        self._returning: deque[asyncio.Future[None]] = deque()
+        self._stall: asyncio.TimerHandle | None = None
+        self._is_stalled = False
 
-    async def begin_pull(self) -> None:
-        while self._used + self._pulls + self._returning + self._arriving >= self._limit:
-            await self._changed.wait()
-        self._pulls += 1
+    @property
+    def free(self) -> int:
+        """How many more jobs could start at once."""
+        return max(0, self._limit - self._used - self._expected - len(self._new) - len(self._returning))
 
-    def end_pull(self, has_job: bool) -> None:
-        """The job then calls `take_first()`."""
-        self._pulls -= 1
-        self._arriving += has_job
-        self._notify()
+    def expect(self, count: int = 1) -> None:
+        """A job is arriving, and will call `take_first()`. A negative count takes that back."""
+        self._expected += count
+        self._changed()
 
     async def take_first(self) -> None:
         """A returning job may have taken the slot for which this job was pulled."""
-        try:
-            while self._used + self._returning >= self._limit:
-                await self._changed.wait()
-            self._used += 1
-        finally:
-            self._arriving -= 1
+        self._expected -= 1
+        await self._take(self._new)
 
     async def take_again(self) -> None:
-        stalls_at = time.monotonic() + _STALL_SECONDS
-        self._returning += 1
-        try:
-            while self._used >= self._limit * (2 if time.monotonic() > stalls_at else 1):
-                with contextlib.suppress(asyncio.TimeoutError):
-                    await asyncio.wait_for(self._changed.wait(), _STALL_SECONDS)
-            self._used += 1
-        finally:
-            self._returning -= 1
-            self._notify()
+        self._changed()
+        await self._take(self._returning)
 
     def release(self) -> None:
         self._used -= 1
-        self._notify()
+        self._admit()
+        self._changed()
 
-    def _notify(self) -> None:
-        self._changed.set()
-        self._changed = asyncio.Event()
+    async def _take(self, queue: deque[asyncio.Future[None]]) -> None:
+        if self._used < self._limit:
+            self._used += 1
+            return
+        queue.append(turn := self._loop.create_future())
+        self._admit()
+        try:
+            await turn
+        except asyncio.CancelledError:
+            if not turn.cancelled():
+                self.release()
+            raise
+
+    def _admit(self) -> None:
+        has_advanced = self._used < self._limit
+        for queue, limit in ((self._returning, self._limit * (1 + self._is_stalled)), (self._new, self._limit)):
+            while queue and self._used < limit:
+                if not (turn := queue.popleft()).done():
+                    self._used += 1
+                    turn.set_result(None)
+        if self._stall is not None and (has_advanced or not self._returning):
+            self._stall.cancel()
+            self._stall, self._is_stalled = None, False
+        if self._returning and self._stall is None:
+            self._stall = self._loop.call_later(_STALL_SECONDS, self._stalled, context=contextvars.Context())
+
+    def _stalled(self) -> None:
+        self._is_stalled = True
+        self._admit()

@@ -56,9 +56,13 @@ async def prepare_async(request: httpx.Request) -> None:
 
 
 def _limit_unsent(event: str, info: dict[str, Any]) -> None:
-    if event.endswith("connect_tcp.complete") and _TCP_NOTSENT_LOWAT is not None:
+    if event.endswith("connect_tcp.complete"):
+        limit_unsent(info["return_value"].get_extra_info("socket"))
+
+
+def limit_unsent(connection: Any) -> None:
+    if _TCP_NOTSENT_LOWAT is not None:
         with contextlib.suppress(AttributeError, OSError):
-            connection = info["return_value"].get_extra_info("socket")
             connection.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, SLICE_BYTES)
 
 

@@ -7,8 +7,8 @@ from typing import Any, TypeVar, overload
 
 from ._connections import Connections
 from ._handlers import Handler
-from ._http import Duration, Gateway, Verify, milliseconds, query_of, segment
-from ._serving import LAST_SECONDS, Serving
+from ._http import Duration, Gateway, Verify, milliseconds, segment
+from ._serving import LAST_SECONDS, Membership, Serving, Settings
 from ._signals import calling_on_signals
 from .errors import MeshError
 
@@ -37,13 +37,13 @@ class Worker:
     ) -> None:
         if isinstance(concurrency, bool) or not isinstance(concurrency, int) or concurrency < 1:
             raise MeshError("ERR_CONFIG", f"`concurrency` must be an integer from 1 up, but is {concurrency!r}.")
-        self._agent = agent
-        self._path = f"/agents/{segment(agent, 'An agent')}/jobs?"
-        self._path += query_of({"lease": lease, "max_duration": max_duration, "idempotent": idempotent or None})
+        segment(agent, "An agent")
+        longest = None if max_duration is None else milliseconds(max_duration, "`max_duration`")
+        self._settings = Settings(agent, concurrency, milliseconds(lease, "`lease`"), longest, bool(idempotent))
         self._gateway = Gateway(url, token, verify)
-        self._concurrency = concurrency
         self._drain_seconds = milliseconds(drain_timeout, "`drain_timeout`") / 1000
         self._handlers: dict[str, Handler] = {}
+        self._memberships: list[Membership] = []
         self._stops = 0
         self._serving: Serving | None = None
 
@@ -66,6 +66,29 @@ class Worker:
 
         return register if isinstance(given, str) else register(given)
 
+    def subscribe(self, pattern: str, /, *, queue: str | None = None, durable: bool = False) -> Callable[[F], F]:
+        """Registers `function(data, job)` for the topics that match, in a queue group that is named after the agent.
+
+        Each publication goes to one member of the group, and is retried if the function raises. With `durable`, the
+        voters keep the group's position, so it also gets what was published while it had no member.
+        """
+        segment(pattern, 'The pattern, as in @worker.subscribe("orders.*"),')
+        group = self._settings.agent if queue is None else queue
+        segment(group, "`queue`")
+
+        def register(function: F) -> F:
+            if self._serving is not None or any(
+                (one.pattern, one.queue) == (pattern, group) for one in self._memberships
+            ):
+                advice = (
+                    "Subscribe before the worker starts, and give each function for one pattern a `queue` of its own."
+                )
+                raise MeshError("ERR_CONFIG", f"Cannot subscribe to {pattern!r}. {advice}")
+            self._memberships.append(Membership(pattern, group, bool(durable), Handler(function)))
+            return function
+
+        return register
+
     def run(self) -> None:
         """Serves until SIGTERM or SIGINT, and then drains. A second signal ends the drain."""
         if asyncio._get_running_loop() is not None:
@@ -86,14 +109,12 @@ class Worker:
 
     async def serve(self) -> None:
         """Serves on the running event loop until `stop()` or its own cancellation, and then drains."""
-        if not self._handlers or self._serving is not None:
+        if not (self._handlers or self._memberships) or self._serving is not None:
             raise MeshError(
                 "ERR_CONFIG", "A worker needs a handler from @worker.handler, and runs only once at a time."
             )
-        streams = [name for name, handler in self._handlers.items() if handler.is_stream]
-        path = f"{self._path}&{query_of({'commands': True, 'type': list(self._handlers), 'stream': streams})}"
         async with contextlib.aclosing(Connections(self._gateway)) as connections:
-            self._serving = Serving(self._agent, self._gateway, connections, path, self._handlers, self._concurrency)
+            self._serving = Serving(self._settings, self._gateway, connections, self._handlers, self._memberships)
             self._serving.stop(self._stops)
             try:
                 await self._serving.run(self._drain_seconds)

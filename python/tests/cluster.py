@@ -80,6 +80,7 @@ class Proxy(socketserver.ThreadingTCPServer):
     `requests` has each request's method and path, as in "POST /jobs/1/step?name=a". `fault` is called with that text,
     and may block. It returns None to pass the request on, "refuse" to answer 502 without doing so, "lose" to answer 502
     in place of the backend's response, or "cut" to break the connection after the first bytes of the response's body.
+    Like nginx by default, it drops the header that asks for a WebSocket unless `passes_channels` is set.
     """
 
     daemon_threads = True
@@ -91,12 +92,22 @@ class Proxy(socketserver.ThreadingTCPServer):
         self.backends = backends
         self.requests: list[str] = []
         self.fault: Callable[[str], Fault] = lambda _request: None
+        self.passes_channels = False
+        self.channels: dict[socket.socket, str] = {}
+        """The clients of the open WebSockets, each with its backend."""
+        self.is_silent = False
+        """The open WebSockets lose all data, as when a laptop changes its network."""
         self._turns = itertools.count()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def close(self) -> None:
         self.shutdown()
         self.server_close()
+
+    def cut_channels(self) -> None:
+        for client in list(self.channels):
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
 
     def finish_request(self, request: Any, client_address: Any) -> None:
         with contextlib.suppress(OSError), request.makefile("rb") as reader:
@@ -105,12 +116,36 @@ class Proxy(socketserver.ThreadingTCPServer):
                 return
             lengths = [int(line[15:]) for line in lines if line.lower().startswith(b"content-length:")]
             head = b"".join(line for line in lines if not line.lower().startswith(b"connection:"))
-            message = head + b"connection: close\r\n\r\n" + reader.read(sum(lengths))
+            is_channel = self.passes_channels and b"upgrade: websocket" in head.lower()
+            message = head + b"connection: %s\r\n\r\n" % (b"upgrade" if is_channel else b"close")
+            message += reader.read(sum(lengths))
             target = lines[0].decode().rpartition(" ")[0]
             self.requests.append(target)
             fault = self.fault(target)
-            if fault == "refuse" or not self._forward(request, message, fault):
+            if fault == "refuse" or not (self._tunnel if is_channel else self._forward)(request, message, fault):
                 request.sendall(b"HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+
+    def _tunnel(self, client: socket.socket, message: bytes, _fault: Fault) -> bool:
+        backends, is_lost = list(self.backends), False
+        with contextlib.suppress(OSError, ZeroDivisionError):
+            url = backends[next(self._turns) % len(backends)]
+            with socket.create_connection(("127.0.0.1", httpx.URL(url).port or 80)) as backend:
+                for one in (client, backend):
+                    one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                backend.sendall(message)
+                self.channels[client] = url
+                peers = {client: backend, backend: client}
+                while peers:
+                    for source in select.select(list(peers), [], [])[0]:
+                        chunk, is_lost = source.recv(65536), is_lost or self.is_silent
+                        if not chunk and is_lost:
+                            del peers[source]
+                        elif not chunk:
+                            peers.clear()
+                            break
+                        elif not is_lost:
+                            peers[source].sendall(chunk)
+        return self.channels.pop(client, None) is not None
 
     def _forward(self, client: socket.socket, message: bytes, fault: Fault) -> bool:
         """Returns whether the client has got a part of the response."""

@@ -19,6 +19,7 @@ import type { Takeover } from '../jobs/worker/job-worker.ts'
 import type { LinkEvent } from '../links/link-table.ts'
 import type { Departures } from '../membership/departures.ts'
 import type { Origin } from '../messaging/source.ts'
+import type { EjectionEvent } from '../routing/core/outlier-detector.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
@@ -93,7 +94,16 @@ export interface GatewayComponents {
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
   emit(
-    event: A2aEvent | AgentEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent | TaskEvent
+    event:
+      | EjectionEvent
+      | A2aEvent
+      | AgentEvent
+      | ContractEvent
+      | DeliveryEvent
+      | LinkEvent
+      | CertificateEvent
+      | McpEvent
+      | TaskEvent
   ): void
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
@@ -112,6 +122,8 @@ export interface Gateway {
   readonly busy?: boolean
   /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
   drain?(): Promise<void>
+  /** Called before a drain. Briefly lets outside workers reach another gateway, while their agents are still announced. */
+  handOver?(): Promise<void> | undefined
   /** Finishes in bounded time, and is safe to call in any state. */
   stop(): Promise<void>
 }

@@ -141,6 +141,8 @@ export class Lifecycle {
   /** Stops taking work, and resolves when all accepted work is done and all sends have left or are acknowledged. */
   async drained(): Promise<void> {
     const services = this.#services
+    const handOvers = (services.platform.gateways ?? []).flatMap((gateway) => gateway.handOver?.() ?? [])
+    if (handOvers.length > 0) await Promise.all(handOvers)
     services.caller.beginDrain()
     services.links.reconnections.drain()
     services.monitoring.drain()

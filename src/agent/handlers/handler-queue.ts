@@ -59,6 +59,10 @@ export interface ExternalSlots {
   readonly free: number
   /** What the workers have declared about the requests of a type. */
   describe(type: string): Partial<OperationDescription>
+  /** A message that is suspected of crashing workers is running. These workers run one at a time. */
+  runsSuspect: boolean
+  /** Whether these workers fail this type far more often than the agent's others on this node. */
+  isEjected(type: string): boolean
   /** Registers a listener for when `free` has grown. */
   onFree(listener: () => void): void
 }

@@ -84,6 +84,11 @@ export class Inbox {
     return this.#host.slots !== undefined
   }
 
+  /** Senders eject only whole nodes, so a gateway judges its outside workers. */
+  isEjected(type: string): boolean {
+    return this.#host.slots?.isEjected(type) === true
+  }
+
   /** Handlers that have not returned. */
   get running(): number {
     let running = 0

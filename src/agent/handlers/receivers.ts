@@ -249,18 +249,19 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   /** Starts a message once its start was `reported`. A suspect has no report yet and first waits until it is alone. */
   async #startLater(inbound: Inbound, key: string | undefined, reported: Promise<unknown> | undefined): Promise<void> {
-    const { handling, clock } = this.#host
+    const { handling, slots, clock } = this.#host
+    const worker = slots ?? handling
     const alone = reported === undefined
     inbound.detach()
     this.#exclusive = inbound
     this.#preparing = true
-    while (alone && (this.running > this.abandoned || handling.runsSuspect)) {
+    while (alone && (this.running > this.abandoned || worker.runsSuspect)) {
       await sleep(clock, SUSPECT_POLL_MS)
       if (this.#exclusive !== inbound) return
     }
-    if (alone) handling.runsSuspect = true
+    if (alone) worker.runsSuspect = true
     const release = (): void => {
-      if (alone) handling.runsSuspect = false
+      if (alone) worker.runsSuspect = false
       if (this.#exclusive === inbound) this.#exclusive = undefined
     }
     await (reported ?? inbound.lease!.start())

@@ -174,7 +174,8 @@ export class AgentRegistry {
 
   #queuesFor(item: WorkItem): NonNullable<ReturnType<Inbox['queueFor']>>[] {
     const kind = item.message.guarantee?.job && this.kindForJob(item)
-    return (this.#groups.get(item.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(item, kind) ?? [])
+    const group = withoutEjected(this.#groups.get(item.target) ?? [], item)
+    return group.flatMap(({ agent }) => agent.inbox.queueFor(item, kind) ?? [])
   }
 
   readonly serve = (call: ServedCall): void => {
@@ -235,6 +236,8 @@ export class AgentRegistry {
     if (instance !== undefined) return group.find(({ agent }) => agent.instance === instance)?.agent
     if (group.length === 1) return group[0]?.agent
     const agent = this.#pickInstance(group, affinityKeyOf(item))
+    if (agent?.inbox.isEjected(message.type) && affinityKeyOf(item) === undefined)
+      return this.#idlest(withoutEjected(group, item))
     // A total order stays with one instance, whatever the types of its messages.
     if (agent?.inbox.queueFor(item) !== undefined || message.guarantee?.ordering === 'total') return agent
     const capable = group.filter((entry) => entry.agent.inbox.queueFor(item) !== undefined)
@@ -259,6 +262,14 @@ export class AgentRegistry {
     }
     return best
   }
+}
+
+/** Leaves out the ejected instances, unless no other handles the item's type. */
+function withoutEjected(group: readonly Entry[], item: WorkItem): readonly Entry[] {
+  const isEjected = ({ agent }: Entry): boolean => agent.inbox.isEjected(item.message.type)
+  if (group.length < 2 || !group.some(isEjected)) return group
+  const others = group.filter((entry) => !isEjected(entry) && entry.agent.inbox.queueFor(item) !== undefined)
+  return others.length > 0 ? others : group
 }
 
 /** Rendezvous hashing among local instances. It must match the router's choice, including ties. */

@@ -118,6 +118,10 @@ export class Http2Gateway implements Gateway {
     await Promise.all([this.#handler?.drain(), ...this.#options.mounts.map((mount) => mount.drain?.())])
   }
 
+  handOver(): Promise<void> | undefined {
+    return this.#handler?.handOver()
+  }
+
   async stop(): Promise<void> {
     for (const monitor of this.#monitors) monitor.stop()
     await Promise.allSettled(this.#options.mounts.map(async (mount) => mount.stop?.()))

@@ -39,6 +39,7 @@ const METHODS: Record<Route['kind'], readonly string[]> = {
   streams: ['POST'],
   jobs: ['POST'],
   job: ['POST'],
+  channel: ['GET'],
   topic: ['GET', 'POST'],
   submit: ['POST'],
   list: ['GET'],
@@ -103,7 +104,7 @@ function needOf(route: Route, isReplicated: boolean, components: GatewayComponen
   if (kind === 'messages' || kind === 'requests' || kind === 'streams')
     return components.awaitsReturn(route.agent) ? 'peers' : [route.agent]
   if (kind === 'agents' || kind === 'openapi') return ['*']
-  return kind === 'topic' || kind === 'jobs' || kind === 'job' ? 'peers' : 'voters'
+  return kind === 'topic' || kind === 'jobs' || kind === 'job' || kind === 'channel' ? 'peers' : 'voters'
 }
 
 /** Rethrows an error. The advice of `ERR_NO_DATA_DIR` names an option of the API, so it is replaced with a route. */
@@ -159,6 +160,10 @@ export class HttpHandler {
     this.#listing.withdraw()
     this.#workers.drain()
     return this.#calls.drain()
+  }
+
+  handOver(): Promise<void> | undefined {
+    return this.#workers.handOver()
   }
 
   get busy(): boolean {
@@ -227,6 +232,8 @@ export class HttpHandler {
         return this.#each(exchange, route, (call) => this.#publish(caller, route.topic, call))
       case 'jobs':
         return this.#bodyOf(exchange).then(() => this.#workers.pull(exchange, caller, route.agent))
+      case 'channel':
+        return this.#workers.openChannel(exchange, caller, route.agent)
       case 'job':
         return this.#workers.update(exchange, caller, route.id, route.action, this.#options.maxBytes)
       case 'openapi':

@@ -26,6 +26,7 @@ import { Http1Exchange, Http1Session } from './http1-exchange.ts'
 import { Http2Exchange, Http2Session } from './http2-exchange.ts'
 import type { InboundSession } from './inbound-session.ts'
 import { SESSION_WINDOW, STREAM_WINDOW } from './owned-stream.ts'
+import { Http1Request, UpgradeExchange } from './upgrade.ts'
 
 export interface HttpServerOptions extends AuthenticatorOptions, ListenOptions {
   /** The server certificate and trusted authorities. Must be started. Undefined serves plain HTTP. */
@@ -197,7 +198,8 @@ export class HttpServer implements HttpExchangeHost {
 
   #createHttp1(): Http1Server {
     // The sweep replaces the timeouts of Node.js, so that both versions have the same limits.
-    const server = createHttp1Server({ maxHeaderSize: MAX_HEADER_BYTES, keepAliveTimeout: 0, requestTimeout: 0 })
+    const limits = { maxHeaderSize: MAX_HEADER_BYTES, keepAliveTimeout: 0, requestTimeout: 0 }
+    const server = createHttp1Server<typeof IncomingMessage>({ ...limits, IncomingMessage: Http1Request })
     const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
       const session = this.#sessions.get(request.socket) as Http1Session | undefined
       if (session === undefined || !session.socket.writable) return
@@ -209,6 +211,11 @@ export class HttpServer implements HttpExchangeHost {
       }
     }
     server.on('request', onRequest).on('checkContinue', onRequest)
+    server.on('upgrade', (request, socket, head) => {
+      const session = this.#sessions.get(socket as Socket) as Http1Session | undefined
+      if (session === undefined || session.open > 0 || !socket.writable) socket.destroy()
+      else this.#begin(new UpgradeExchange(request, head, session, this))
+    })
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const session = this.#sessions.get(socket as Socket) as Http1Session | undefined
       if (session === undefined || !error.code?.startsWith('HPE_')) socket.destroy()

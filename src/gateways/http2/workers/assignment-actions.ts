@@ -60,6 +60,8 @@ export function gone(
 /** Invariant: the status is 410 only once this gateway has nothing more to report, so another may take over. */
 export async function applyRequest(assignment: Assignment, request: WorkerRequest): Promise<WorkerAnswer> {
   if (isTransferNotice(request) && assignment.transferAdvanced()) return ACCEPTED
+  if (request.action === 'fetch' && assignment.description !== undefined && assignment.transferAdvanced())
+    return { status: 200, contentType: Media.json, body: assignment.description }
   if (assignment.takeInterruption() === undefined) {
     const answer = await act(assignment, request).catch((error: unknown) => (isFenced(error) ? gone() : refusal(error)))
     if (answer !== undefined && (FINAL.has(request.action) || assignment.takeInterruption() === undefined))
@@ -85,7 +87,10 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
   const data = (): unknown => fromPlain({ 'content-type': contentType, 'ce-phoenixdata': dataForm }, body, limit)
   assignment.extend()
   switch (action) {
+    case 'fetch':
+      throw new MeshError('ERR_USAGE', 'Only a job that was too large for its channel can be fetched, until it starts.')
     case 'extend':
+      assignment.keepWorker()
       // The answer is held back so that a cancellation reaches the worker at once.
       if (wait !== undefined) await assignment.hold(new Promise(() => {}), Math.min(wait, assignment.leaseMs / 3))
       return ACCEPTED
@@ -153,6 +158,7 @@ async function commands(assignment: Assignment, { body, limit, wait }: WorkerReq
   if (channel === undefined)
     throw new MeshError('ERR_USAGE', 'Only a job from a pull with commands=true takes commands.')
   const request = parseCommands(body, limit)
+  assignment.confirm()
   // The router then asks the leader, which names the holder or lets this gateway take the job over again.
   if (channel.isSuperseded(request)) return gone()
   const ms = Math.min(wait ?? STORE_MS, assignment.leaseMs / 3)
@@ -172,7 +178,9 @@ async function child(assignment: Assignment, { path, wait }: WorkerRequest, data
   const { name, agent } = query
   const options = childOptionsOf(query)
   try {
-    const done = assignment.steps.child(required('name', name), required('agent', agent), data, options)
+    const done = assignment.inTrace(() =>
+      assignment.steps.child(required('name', name), required('agent', agent), data, options)
+    )
     const result = await assignment.hold(done, Math.min(wait ?? STORE_MS, assignment.leaseMs / 3))
     return result === PENDING ? ACCEPTED : valueAnswer(result)
   } catch (error) {

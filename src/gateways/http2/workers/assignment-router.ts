@@ -70,7 +70,8 @@ export class AssignmentRouter {
     )
   }
 
-  async route(id: string, request: WorkerRequest): Promise<WorkerAnswer> {
+  /** `instance` is that of the worker's channel. A job that can move then moves here, even from a live gateway. */
+  async route(id: string, request: WorkerRequest, instance?: () => Promise<string>): Promise<WorkerAnswer> {
     const { peer: self } = this.#components
     const { caller, action } = request
     const key = leaseKeyOf(id, caller)
@@ -93,7 +94,13 @@ export class AssignmentRouter {
       else if (!mayMove) return answer
       // A joining gateway learns of a live holder while it asks the leader. Only that holder knows if the job may move.
       const onlyAsks = this.#host.isLeaving || (tried === 0 && answer === undefined && this.#isJoining)
-      const next: string | undefined = await this.#takeOver(key, caller, ticket, onlyAsks ? undefined : holder)
+      const next: string | undefined = await this.#takeOver(
+        key,
+        caller,
+        ticket,
+        onlyAsks ? undefined : holder,
+        instance
+      )
       if (next === OLD_LEADER) return answer ?? gone()
       if (next === undefined) return accepted ?? (answer?.status === GONE ? answer : gone())
       if (next === holder && this.#host.isLeaving) break
@@ -124,7 +131,7 @@ export class AssignmentRouter {
     request: WorkerRequest
   ): Promise<WorkerAnswer | undefined> {
     const { departures, discovery } = this.#components
-    const { op, caller, path, contentType, dataForm, wait, body, action, signal } = request
+    const { op, caller, path, contentType, dataForm, wait, body, action, signal, follows } = request
     // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
     if (ticket.job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
     const mayHold = action === 'child' || action === 'commands' || isWait(action, path)
@@ -133,7 +140,7 @@ export class AssignmentRouter {
     // A release must not overtake its request.
     const lane = this.#channel.laneOf(holder, body)
     const hold = signal && randomUUID()
-    const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
+    const call = { op, caller, path, contentType, dataForm, wait, hold, follows, canTake: !this.#host.isLeaving }
     // The lease must last while the request or its answer travels between the gateways.
     const progress = new CallProgress(() => {
       const notice = { op, caller, path: `/jobs/${encodeURIComponent(id)}/extend?transfer=true` }
@@ -159,8 +166,9 @@ export class AssignmentRouter {
     const forbidden = hostRefusal(call.caller, ticket.agent, peer)
     if (forbidden !== undefined) return refusal(forbidden)
     const key = leaseKeyOf(route.id, call.caller)
-    // The other gateway then takes over the assignment, so the drain need not wait for it.
-    if (call.canTake && this.#host.isLeaving && this.#host.assignments.get(key)?.mayMove) return unreachable()
+    // The other gateway then takes over the assignment, so that a drain need not wait for it, or a channel carries it.
+    if (call.canTake && (call.follows || this.#host.isLeaving) && this.#host.assignments.get(key)?.mayMove)
+      return unreachable()
     const limit = new DecodeReservation(decoding)
     const hold = `${peer} ${call.hold}`
     const released = isWait(route.action, call.path) ? new AbortController() : undefined
@@ -174,7 +182,13 @@ export class AssignmentRouter {
   }
 
   /** Resolves with the assignment's holder, or with undefined if the attempt is over. Without `from`, nothing moves. */
-  #takeOver(key: string, caller: string, ticket: JobTicket, from: string | undefined): Promise<string | undefined> {
+  #takeOver(
+    key: string,
+    caller: string,
+    ticket: JobTicket,
+    from: string | undefined,
+    instance = () => this.#host.instanceOf(caller, ticket)
+  ): Promise<string | undefined> {
     const { clock, takeOver } = this.#components
     const open = this.#takeovers.get(key)
     if (open !== undefined) return open
@@ -184,7 +198,7 @@ export class AssignmentRouter {
       id: ticket.job!,
       key,
       from,
-      instance: () => this.#host.instanceOf(caller, ticket),
+      instance,
       isReplayed: ticket.commands === true,
       isWanted: () => clock.monotonic() < deadline
     })

@@ -2,14 +2,14 @@
 
 import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
-import type { Message } from '../../../../protocols/envelope/message/message.ts'
+import type { Message, TraceContext } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { COMMAND_FEATURES, type LateUndo } from '../../../../protocols/http2/commands.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
 import { type StepHost, Steps } from '../../../agent/handlers/steps.ts'
-import { INTERRUPTED, RETURNED, type WorkItem } from '../../../agent/work-item.ts'
+import { INTERRUPTED, isCall, isReturnable, RETURNED, type WorkItem } from '../../../agent/work-item.ts'
 import { creditedUntil } from '../../../base/core/flow/least-rate.ts'
 import { afterStall, withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -17,6 +17,7 @@ import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { transientOf } from '../../../delivery/transient-error.ts'
 import { checkDelay } from '../../../messaging/options/options.ts'
 import type { JobOutput, PortableRun } from '../../../messaging/point-to-point/inbound.ts'
+import { currentTrace, following } from '../../../messaging/trace-context.ts'
 import { CommandChannel } from './command-channel.ts'
 import { LeasedSteps } from './leased-steps.ts'
 import { dataMemberOf, withLowerCaseHeaders } from './worker-values.ts'
@@ -31,7 +32,21 @@ export const PENDING: unique symbol = Symbol('pending')
 export interface AssignmentHost extends StepHost {
   readonly clock: Clock
   readonly usesCommands: boolean
+  /** A handler that uses commands has returned, or has thrown this error. */
+  handled(message: Message, error: unknown): void
   ended(assignment: Assignment): void
+}
+
+/** When a worker has last shown that it is alive, in monotonic ms. The assignments on its channel share this. */
+export interface Liveness {
+  at: number
+}
+
+/** The channel that carries an assignment's requests. */
+export interface Carrier {
+  readonly liveness: Liveness
+  /** The assignment has a new event, or is interrupted. */
+  changed(): void
 }
 
 /** Identifies an assignment. It includes the caller, so that no caller can answer another's. */
@@ -66,6 +81,11 @@ export class Assignment {
   readonly run: PortableRun | undefined
   readonly channel: CommandChannel | undefined
   leaseMs = 0
+  carrier: Carrier | undefined
+  /** The result of `describe`, while the worker still has to fetch it. */
+  description: string | undefined
+  #isUnconfirmed = false
+  readonly #trace: TraceContext | undefined
   readonly #host: AssignmentHost
   readonly #outcome: Outcome
   readonly #kind: 'message' | 'request' | 'stream'
@@ -85,6 +105,7 @@ export class Assignment {
     this.key = portable[0]
     this.context = context
     this.#host = host
+    this.#trace = currentTrace() ?? item.message.trace
     this.#kind = isRequest ? (context.call.stream ? 'stream' : 'request') : 'message'
     this.#outcome = this.#kind === 'stream' ? streamedOutcome() : singleOutcome()
     this.result = this.#outcome.result
@@ -97,6 +118,7 @@ export class Assignment {
       // The leader has moved on, so a replicated job need not keep its key.
       else if (this.run !== undefined) this.abandon(context.signal.reason)
       else this.#interrupted.abort()
+      this.carrier?.changed()
     })
   }
 
@@ -104,7 +126,11 @@ export class Assignment {
     const { context, run } = this
     const { job } = item
     const end = (): void => this.reply(undefined)
+    const judge = (error?: unknown): void => {
+      if (!this.isInterrupted) this.#host.handled(item.message, error)
+    }
     const started = (result: Promise<unknown>): void => {
+      if (!job?.isUndo) result.then(() => judge(), judge)
       if (job?.isUndo)
         result.then(
           () => job.steps!.replayEnded(),
@@ -127,8 +153,34 @@ export class Assignment {
       run,
       steps,
       isRequest: this.#kind !== 'message',
+      inTrace: (run) => this.inTrace(run),
+      readable: () => this.carrier?.changed(),
       started
     })
+  }
+
+  /** The worker's requests arrive outside the handler's context, but what they send must continue its trace. */
+  inTrace<T>(run: () => T): T {
+    return this.#trace === undefined ? run() : following(this.#trace, run)
+  }
+
+  /** While it has a carrier, every sign of life of that worker restarts the lease. */
+  carry(carrier: Carrier | undefined): void {
+    this.#movedAt = this.#aliveAt()
+    this.carrier = carrier
+  }
+
+  /** A worker whose event loop is blocked keeps all leases of its channel with one request from another thread. */
+  keepWorker(): void {
+    if (this.carrier !== undefined) this.carrier.liveness.at = this.#host.clock.monotonic()
+  }
+
+  #aliveAt(): number {
+    return Math.max(this.#movedAt, this.carrier?.liveness.at ?? this.#movedAt)
+  }
+
+  get isInterrupted(): boolean {
+    return this.#over || this.context.signal.aborted
   }
 
   /** Whether another gateway could continue the assignment without losing an outcome. */
@@ -137,11 +189,22 @@ export class Assignment {
   }
 
   /** The assignment as JSON. Throws `ERR_UNREPRESENTABLE`. */
-  describe(id: string, message: Message, lease: number): string {
+  describe(id: string, message: Message, lease: number, subscription?: number): string {
     const { attempt, deadline = null, sender, tenant } = this.context
     const event = { ...toContext(message), ...dataMemberOf(message.data) }
     const offered = { stepErrors: true, features: this.channel && COMMAND_FEATURES }
-    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, tenant, event, ...offered })
+    return toPlainText({
+      id,
+      kind: this.#kind,
+      attempt,
+      lease,
+      deadline,
+      sender,
+      tenant,
+      subscription,
+      event,
+      ...offered
+    })
   }
 
   /** Why the worker must stop, if it must. The caller tells the worker, so a cancelled run ends here. */
@@ -155,7 +218,18 @@ export class Assignment {
 
   extend(ms: number = this.leaseMs): void {
     this.leaseMs = ms
-    this.#afterSilence(ms, () => this.#expire())
+    this.#isUnconfirmed = false
+    this.#afterSilence(
+      ms,
+      () => this.#aliveAt(),
+      () => this.#expire()
+    )
+  }
+
+  /** Like `extend`, for a request whose carrier keeps the lease. */
+  confirm(): void {
+    this.description = undefined
+    if (this.#isUnconfirmed) this.extend()
   }
 
   /** Restarts the lease and a request's default timeout, but confirms nothing. Returns false if the run has ended. */
@@ -170,14 +244,30 @@ export class Assignment {
    * end of a large answer waits unseen in socket buffers, so such an answer gets up to the whole lease.
    */
   awaitConfirmation(bytes: number): void {
+    this.#isUnconfirmed = true
     if (this.run === undefined) return
     const ms = creditedUntil(CONFIRM_MS, Math.max(0, bytes - FIRST_FLIGHT_BYTES), this.leaseMs)
-    this.#afterSilence(ms, () => this.withdraw(RETURNED))
+    this.#afterSilence(
+      ms,
+      () => this.#movedAt,
+      () => this.withdraw(RETURNED)
+    )
   }
 
-  #afterSilence(ms: number, fn: () => void): void {
+  /** The worker will not start it. Work that its sender cannot take back stays, because the worker may yet run it. */
+  withdrawIfUnconfirmed(): void {
+    if (this.#isUnconfirmed && !this.#over && this.isReturnable) this.withdraw(RETURNED)
+  }
+
+  /** Whether its sender takes it back without counting an attempt. */
+  get isReturnable(): boolean {
+    const item = deliveryOf(this.context)
+    return this.run !== undefined || isReturnable(item) || (!isCall(item) && item.subscription !== undefined)
+  }
+
+  #afterSilence(ms: number, since: () => number, fn: () => void): void {
     this.#timer?.cancel()
-    this.#timer = afterStall(this.#host.clock, ms, () => this.#movedAt, fn)
+    this.#timer = afterStall(this.#host.clock, ms, since, fn)
   }
 
   /** Waits for `work` until the assignment is cancelled or has ended, and for at most `ms`. */
@@ -276,7 +366,7 @@ export class Assignment {
 
   /** No worker has seen the assignment, so a replicated job may run elsewhere even if it must not start twice. */
   withdraw(reason: unknown): void {
-    if (this.run === undefined) this.abandon(reason)
+    if (this.run === undefined && (reason !== RETURNED || !this.isReturnable)) this.abandon(reason)
     else {
       this.#refuse(RETURNED)
       this.reply(undefined)
@@ -339,6 +429,7 @@ export class Assignment {
     this.channel?.close()
     this.#host.ended(this)
     this.#interrupted.abort(ENDED)
+    this.carrier?.changed()
     return true
   }
 }

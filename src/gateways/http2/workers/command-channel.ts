@@ -24,6 +24,10 @@ export interface CommandChannelComponents
   extends Pick<RemoteHandlerComponents, 'context' | 'job' | 'isRequest' | 'steps'> {
   readonly clock: Clock
   readonly run: PortableRun | undefined
+  /** Runs code in the trace of the job. */
+  inTrace<T>(run: () => T): T
+  /** There is a new event for the worker. */
+  readable(): void
   /** The handler has begun. */
   started(result: Promise<unknown>): void
 }
@@ -120,9 +124,13 @@ export class CommandChannel implements HandlerAdapter {
     return true
   }
 
+  get isReadable(): boolean {
+    return this.#events.length > 0
+  }
+
   /** Resolves once there is an event for the worker. */
   whenReadable(): Promise<void> {
-    return this.#events.length > 0 ? Promise.resolve() : (this.#hasEvents ??= Promise.withResolvers()).promise
+    return this.isReadable ? Promise.resolve() : (this.#hasEvents ??= Promise.withResolvers()).promise
   }
 
   /** A `CommandAnswer` as JSON. */
@@ -179,12 +187,12 @@ export class CommandChannel implements HandlerAdapter {
   }
 
   #start(): void {
-    const { job, context, started } = this.#components
+    const { job, context, started, inTrace } = this.#components
     const loaded = Promise.resolve(job?.loadSteps())
     started(
       loaded.then(() => {
         context.signal.throwIfAborted()
-        return this.handler.run()
+        return inTrace(() => this.handler.run())
       })
     )
   }
@@ -226,5 +234,6 @@ export class CommandChannel implements HandlerAdapter {
     if (event.kind !== 'idle') this.#awaitedEvents = this.#firstEvent + this.#events.length
     this.#hasEvents?.resolve()
     this.#hasEvents = undefined
+    this.#components.readable()
   }
 }

@@ -4,7 +4,8 @@ import { randomUUID } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
-import { MeshError } from '../../../../protocols/errors.ts'
+import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
+import type { Hello } from '../../../../protocols/http2/channel.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import { encodeTicket, type PoolSpec } from '../../../../protocols/http2/jobs.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
@@ -13,8 +14,8 @@ import { CallContext, type ReceiveContext } from '../../../agent/handlers/contex
 import type { ExternalSlots } from '../../../agent/handlers/handler-queue.ts'
 import { pause } from '../../../agent/handlers/step-options.ts'
 import { type StepHost, unstoredStepReporter } from '../../../agent/handlers/steps.ts'
-import type { Context } from '../../../agent/types.ts'
-import { RETURNED } from '../../../agent/work-item.ts'
+import type { Context, HandlerSubscription } from '../../../agent/types.ts'
+import { ATTEMPT_OVER, RETURNED } from '../../../agent/work-item.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { OperationDescription } from '../../../contracts/types.ts'
 import { validating } from '../../../contracts/validate.ts'
@@ -23,11 +24,14 @@ import type { HttpExchange } from '../listener/exchange.ts'
 import { refuse } from '../refuse.ts'
 import { Assignment, type AssignmentHost, deliveryOf, leaseKeyOf, PENDING, portableJobOf } from './assignment.ts'
 import { type KnownContracts, PoolContract } from './pool-contract.ts'
+import type { JudgedWorker, WorkerJudge } from './worker-judge.ts'
 
 /** The most assignments of each kind that one pool runs at once. */
-const MAX_RUNNING = 4_096
+export const MAX_RUNNING = 4_096
 /** The least time for which a pool outlives its last worker. It covers the delay before a retry. */
 const MIN_IDLE_MS = 5_000
+/** How long a worker has to restore its channel before other instances get its keys. */
+const RECONNECT_MS = 1_000
 /** While other nodes host the agent too, the oldest pull ends this often, so that idle workers visit every gateway. */
 const ROTATION_MS = 500
 /** How long a replicated job holds a slot while the voters record its key. It then goes back. */
@@ -36,32 +40,48 @@ const RECORD_MS = 2_000
 export interface WorkerPoolOptions {
   caller: string
   spec: PoolSpec
+  /** Set if the pool has one worker, which uses a channel. */
+  hello: Hello | undefined
+  judge: WorkerJudge | undefined
   contracts: KnownContracts
   /** The pool keeps its leased assignments in here, by key, until the voters have their outcomes. */
   assignments: Map<string, Assignment>
+  /** The pool takes no more work. */
+  retired(): void
   closed(): void
 }
 
-interface Pull {
-  readonly exchange: HttpExchange
+/** A worker's request for one assignment. */
+export interface Pull {
   readonly leaseMs: number
-  readonly confirms: boolean
-  /** In monotonic ms. */
-  readonly arrivedAt: number
-  readonly timer: Timer
+  /** Set for a held HTTP request. In monotonic ms. */
+  readonly arrivedAt?: number
+  isOver(): boolean
+  /** The assignment is leased already. `description` is its JSON. */
+  take(assignment: Assignment, id: string, description: string): void
+  /** Answers a held HTTP request without an assignment. */
+  end?(error?: unknown): void
+}
+
+interface Connection {
+  close(error?: unknown): void
 }
 
 interface Offer {
   readonly id: string
   readonly message: Message
+  /** The index of the worker's subscription, for a publication. */
+  readonly subscription: number | undefined
   isReady: boolean
 }
 
 /**
- * The HTTP workers of one agent, as a single instance whose free slots are the waiting pulls. Work therefore waits in
- * the ordinary handler queues or at its senders, and never behind a busy worker.
+ * An instance of an agent whose free slots are the waiting pulls of HTTP workers. Work therefore waits in the ordinary
+ * handler queues or at its senders, and never behind a busy worker. A worker with a channel has a pool of its own.
+ * Others are anonymous, and share one.
  */
-export class WorkerPool implements ExternalSlots, AssignmentHost {
+export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
+  runsSuspect = false
   readonly clock: Clock
   readonly stepNotStored: StepHost['stepNotStored']
   readonly #components: GatewayComponents
@@ -82,7 +102,12 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   #sender: Agent | undefined
   #idleTimer: Timer | undefined
   readonly #closing = new AbortController()
-  #closed: { reason: unknown } | undefined
+  #retired: { reason: unknown } | undefined
+  #connection: Connection | undefined
+  /** False until the first pull, and while the worker's channel is lost. */
+  #hasWorker = false
+  readonly #subscriptions: HandlerSubscription[] = []
+  readonly #subscribed: Promise<unknown>
 
   constructor(components: GatewayComponents, options: WorkerPoolOptions) {
     this.clock = components.clock
@@ -95,7 +120,45 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration }] as const
     const handle = Object.fromEntries((types ?? ['*']).map((type) => [type, handler]))
     this.#agent = components.register(agent, { receive: types === undefined ? handler : handle, handle }, this)
-    this.#agent.catch((error: unknown) => this.close(error))
+    this.#subscribed = this.#agent.then(() => this.#subscribe())
+    this.#subscribed.catch((error: unknown) => this.close(error))
+    this.#leaseMs = options.hello?.lease ?? 0
+  }
+
+  /** Joins the worker's queue groups, with its own rights. */
+  async #subscribe(): Promise<void> {
+    const { subscriptions = [], concurrency, maxDuration } = this.#options.hello ?? {}
+    if (this.#retired) return
+    for (const [index, { pattern, queue, durable }] of subscriptions.entries()) {
+      const options = { queue, concurrency, maxDuration, ...(durable && { durable: 'replicated' as const }) }
+      const handler = (message: Message, context: Context): unknown => this.#start(message, context, index)
+      this.#subscriptions.push(this.#proxy.subscribe(pattern, handler, options))
+    }
+    await Promise.all(this.#subscriptions.map(({ ready }) => ready))
+  }
+
+  get #proxy(): Agent {
+    return (this.#sender ??= this.#components.proxyAgent(this.#options.caller, { source: '/http', hops: 1 }))
+  }
+
+  get isRetired(): boolean {
+    return this.#retired !== undefined
+  }
+
+  handles(type: string): boolean {
+    return this.#options.spec.types?.includes(type) ?? true
+  }
+
+  isEjected(type: string): boolean {
+    return this.#options.judge?.isEjected(this, type) === true
+  }
+
+  /** Invalid data is the sender's fault, and work with a key had no choice of worker. */
+  handled({ type, routing }: Message, error: unknown): void {
+    const { judge } = this.#options
+    if (judge === undefined || routing?.key !== undefined || routing?.topic !== undefined) return
+    if (error === undefined) judge.succeeded(this, type)
+    else if (error !== ATTEMPT_OVER && propertyOf(error, 'code') !== 'ERR_VALIDATION') judge.failed(this, type)
   }
 
   get usesCommands(): boolean {
@@ -109,7 +172,9 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
 
   describe(type: string): Partial<OperationDescription> {
     const { streams, idempotent } = this.#options.spec
-    return { ...(streams?.includes(type) && { kind: 'stream' }), ...(idempotent && { idempotent }) }
+    const { stream: _, ...declared } = this.#options.hello?.operations.find((one) => one.type === type) ?? {}
+    const facts = { ...(streams?.includes(type) && { kind: 'stream' }), ...(idempotent && { idempotent }) }
+    return { ...declared, ...facts } as Partial<OperationDescription>
   }
 
   onFree(listener: () => void): void {
@@ -117,10 +182,7 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   }
 
   /** Children have the rights of the worker, and not those of this node. */
-  readonly send: StepHost['send'] = (agent, data, options) => {
-    this.#sender ??= this.#components.proxyAgent(this.#options.caller, { source: '/http', hops: 1 })
-    return this.#sender.send(agent, data, options)
-  }
+  readonly send: StepHost['send'] = (agent, data, options) => this.#proxy.send(agent, data, options)
 
   readonly jobResult: StepHost['jobResult'] = (agent, id, options) =>
     this.#components.jobs(this.#options.caller).result(agent, id, options)
@@ -129,32 +191,67 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   async instance(): Promise<string> {
     this.watchIdle()
     const { instance } = await this.#agent
+    await this.#subscribed
     await new Promise<void>((resolve) => this.clock.endOfIteration(resolve))
     return instance
   }
 
   /** Answers with an assignment, or with 204 after `waitMs`. */
   pull(exchange: HttpExchange, leaseMs: number, waitMs: number, confirms: boolean): void {
-    const end = (): void => this.#end(pull)
+    const timer = this.clock.after(waitMs, () => this.#end(pull))
     const pull: Pull = {
-      exchange,
       leaseMs,
-      confirms,
       arrivedAt: this.clock.monotonic(),
-      timer: this.clock.after(waitMs, end)
+      isOver: () => exchange.over,
+      take: (assignment, _, description) => {
+        timer.cancel()
+        exchange.answer(200, { 'content-type': Media.json }, description)
+        exchange.onProgress = () => assignment.transferAdvanced()
+        if (confirms) assignment.awaitConfirmation(description.length)
+      },
+      end: (error) => {
+        timer.cancel()
+        if (error === undefined) exchange.answer(204, {}, '')
+        else refuse(exchange, problemOf(error))
+      }
     }
-    exchange.onGone = end
-    this.#pulls.add(pull)
-    this.#leaseMs = leaseMs
+    exchange.onGone = () => this.#end(pull)
+    this.#hasWorker = true
     this.#rotation ??= this.clock.after(ROTATION_MS, this.#rotate)
+    this.add([pull])
+  }
+
+  add(pulls: readonly Pull[]): void {
+    for (const pull of pulls) this.#pulls.add(pull)
+    this.#leaseMs = pulls[0]!.leaseMs
     this.watchIdle()
     this.#assign()
     this.#advance()
   }
 
+  remove(pull: Pull): void {
+    if (this.#pulls.delete(pull)) this.watchIdle()
+  }
+
+  /** The worker's former connection may be broken without anyone having noticed. */
+  connect(connection: Connection): void {
+    const former = this.#connection
+    this.#connection = connection
+    this.#hasWorker = true
+    former?.close()
+    this.watchIdle()
+  }
+
+  disconnect(connection: Connection): void {
+    if (this.#connection !== connection) return
+    this.#connection = undefined
+    this.#hasWorker = false
+    this.watchIdle()
+  }
+
   /** Answers the waiting pulls with 204. */
   dismiss(): void {
-    for (const pull of this.#pulls.values().drop(this.#unassigned.size)) this.#end(pull)
+    for (const pull of this.#pulls.values().drop(this.#unassigned.size)) if (pull.end !== undefined) this.#end(pull)
   }
 
   ended(assignment: Assignment): void {
@@ -169,21 +266,37 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     this.watchIdle()
   }
 
-  close(reason: unknown): void {
-    if (this.#closed) return
-    this.#closed = { reason }
-    this.#closing.abort(reason)
+  /** Withdraws the instance from the mesh, and returns its unstarted work. The leased assignments go on. */
+  retire(reason: unknown = RETURNED): void {
+    if (this.#retired) return
+    this.#retired = { reason }
     this.#contract.close()
-    this.#idleTimer?.cancel()
     this.#rotation?.cancel()
-    this.#options.closed()
-    for (const pull of this.#pulls) {
-      this.#remove(pull)
-      refuse(pull.exchange, problemOf(reason))
-    }
-    for (const assignment of this.#unassigned.keys()) assignment.withdraw(reason)
-    for (const assignment of this.#leased) assignment.interrupt(reason as MeshError)
+    this.#options.retired()
+    for (const pull of this.#pulls) this.#end(pull, reason === RETURNED ? undefined : reason)
+    for (const subscription of this.#subscriptions) subscription.close().catch(() => {})
     this.#agent.then((agent) => agent.close({ drain: false })).catch(() => {})
+    for (const assignment of this.#unassigned.keys()) this.#withdraw(assignment)
+    this.watchIdle()
+  }
+
+  #withdraw(assignment: Assignment): void {
+    const { reason } = this.#retired!
+    const hasLeft = reason === RETURNED && !assignment.isReturnable
+    assignment.withdraw(hasLeft ? this.#noWorkers() : reason)
+  }
+
+  #noWorkers(): MeshError {
+    return new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#options.spec.agent}" has no HTTP workers left.`)
+  }
+
+  close(reason: unknown): void {
+    if (this.#closing.signal.aborted) return
+    this.#closing.abort(reason)
+    this.retire(reason)
+    this.#idleTimer?.cancel()
+    this.#options.closed()
+    for (const assignment of this.#leased) assignment.interrupt(reason as MeshError)
   }
 
   readonly #handle = (message: Message, context: Context): unknown => {
@@ -211,7 +324,6 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     const result = validating(() => {
       started = true
       this.#validating.delete(context)
-      if (this.#closed) throw this.#closed.reason
       return this.#start(message, context)
     }, validator)(message, context)
     if (started) return result
@@ -224,16 +336,17 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     return (result as Promise<unknown>).finally(release)
   }
 
-  #start(message: Message, context: Context): unknown {
+  #start(message: Message, context: Context, subscription?: number): unknown {
     context.signal.throwIfAborted()
     const { spec, caller } = this.#options
     const own = context as ReceiveContext | CallContext
     const job = portableJobOf(own) && message.id
     const id = encodeTicket({ peer: this.#components.peer, nonce: randomUUID(), ...spec, job })
     const assignment = new Assignment(own, [leaseKeyOf(id, caller), this.#leaseMs], this)
-    const offer = { id, message, isReady: assignment.run === undefined }
+    const offer = { id, message, subscription, isReady: assignment.run === undefined }
     this.#unassigned.set(assignment, offer)
-    if (assignment.run === undefined) this.#assign()
+    if (this.#retired) this.#withdraw(assignment)
+    else if (assignment.run === undefined) this.#assign()
     else void this.#record(assignment, assignment.run.stored(), offer)
     return assignment.result
   }
@@ -251,23 +364,20 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   }
 
   #assign(): void {
-    for (const [assignment, { id, message, isReady }] of this.#unassigned) {
+    for (const [assignment, { id, message, isReady, subscription }] of this.#unassigned) {
       if (!isReady) continue
-      const pull = this.#pulls.values().find(({ exchange }) => !exchange.over)
+      const pull = this.#pulls.values().find((one) => !one.isOver())
       if (pull === undefined) return
-      let body: string
+      let description: string
       try {
-        body = assignment.describe(id, message, pull.leaseMs)
-        pull.exchange.answer(200, { 'content-type': Media.json }, body)
+        description = assignment.describe(id, message, pull.leaseMs, subscription)
       } catch (error) {
         assignment.abandon(error)
         continue
       }
       this.#unassigned.delete(assignment)
-      this.#lease(assignment, pull.leaseMs)
-      pull.exchange.onProgress = () => assignment.transferAdvanced()
-      if (pull.confirms) assignment.awaitConfirmation(body.length)
-      this.#remove(pull)
+      this.#pulls.delete(pull)
+      pull.take(this.#lease(assignment, pull.leaseMs), id, description)
     }
   }
 
@@ -287,26 +397,40 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     this.#rotation = oldest && this.clock.after(ROTATION_MS, this.#rotate)
     if (oldest === undefined || this.#unassigned.size > 0) return
     // Gateways that rotate in step would end each other's pulls before the work that was offered for them arrives.
-    if (this.clock.monotonic() - oldest.arrivedAt < ROTATION_MS / 2) return
+    if (this.clock.monotonic() - oldest.arrivedAt! < ROTATION_MS / 2) return
     if (Iterator.from(agents(this.#options.spec.agent)).some((other) => other.peer !== peer)) this.#end(oldest)
   }
 
-  #end(pull: Pull): void {
-    this.#remove(pull)
-    pull.exchange.answer(204, {}, '')
+  #end(pull: Pull, error?: unknown): void {
+    this.remove(pull)
+    pull.end?.(error)
   }
 
-  #remove(pull: Pull): void {
-    pull.timer.cancel()
-    if (this.#pulls.delete(pull)) this.watchIdle()
-  }
-
-  /** Restarts the time after which a pool without workers closes. */
+  /** Restarts the time after which a pool without workers leaves the mesh. */
   watchIdle(): void {
     this.#idleTimer?.cancel()
-    if (this.#closed || this.#pulls.size + this.#leased.size > 0) return
-    this.#idleTimer = this.clock.after(Math.max(MIN_IDLE_MS, this.#leaseMs), () =>
-      this.close(new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#options.spec.agent}" has no HTTP workers left.`))
-    )
+    this.#idleTimer = undefined
+    if (this.#closing.signal.aborted) return
+    if (this.#retired) {
+      // A worker may still have to hear of the steps that it must undo.
+      if (this.#leased.size === 0) this.#idleTimer = this.clock.after(MIN_IDLE_MS, () => this.close(this.#noWorkers()))
+      return
+    }
+    const isInUse = this.#pulls.size > 0 || (this.#hasWorker && this.#leased.size > 0)
+    if (this.#connection !== undefined || isInUse) return
+    this.#awaitWorker(this.clock.monotonic(), this.#options.hello === undefined ? MIN_IDLE_MS : RECONNECT_MS)
+  }
+
+  /** An instance without a worker owns keys that nobody serves, so it waits long only while it is the agent's last. */
+  #awaitWorker(since: number, ms: number): void {
+    const { agents } = this.#components
+    this.#idleTimer = this.clock.after(ms, () => {
+      const isOverdue =
+        this.clock.monotonic() - since >= Math.max(MIN_IDLE_MS, this.#leaseMs) && this.#leased.size === 0
+      const isReplaced = this.usesCommands && Array.from(agents(this.#options.spec.agent)).length > 1
+      if (isReplaced) this.retire()
+      else if (isOverdue) this.retire(this.#noWorkers())
+      else this.#awaitWorker(since, ROTATION_MS)
+    })
   }
 }

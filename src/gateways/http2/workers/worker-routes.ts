@@ -1,20 +1,26 @@
 /** The HTTP routes that workers use to fetch and complete assignments. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
+import { type Hello, MAX_MESSAGE_BYTES } from '../../../../protocols/http2/channel.ts'
 import type { PoolSpec } from '../../../../protocols/http2/jobs.ts'
 import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { sleep } from '../../../base/deadline.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
 import type { CallsInFlight } from '../../calls-in-flight.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../listener/exchange.ts'
+import { UpgradeExchange } from '../listener/upgrade.ts'
 import { pollTimeOf, preferencesOf } from '../options.ts'
-import type { Assignment } from './assignment.ts'
+import { refuse, usageProblem } from '../refuse.ts'
+import { type Assignment, leaseKeyOf } from './assignment.ts'
 import { GONE, isWait } from './assignment-actions.ts'
 import { AssignmentRouter, type AssignmentRouterHost } from './assignment-router.ts'
 import type { KnownContracts } from './pool-contract.ts'
+import { WorkerJudge } from './worker-judge.ts'
 import { WorkerPool } from './worker-pool.ts'
+import { WorkerSocket } from './worker-socket.ts'
 
 const DEFAULT_LEASE_MS = 30_000
 /** Even a pull that does not want to wait needs time to fetch work that waits at its sender. */
@@ -25,6 +31,11 @@ const MAX_KNOWN_CONTRACTS = 1_024
 const MAX_TYPES_BYTES = 2_048
 /** The least time between two notices that a worker's request or its answer is still travelling. */
 const NOTICE_MS = 250
+/** How long a drain waits for the workers of its channels to appear at other gateways. */
+const HAND_OVER_MS = 1_000
+const HAND_OVER_POLL_MS = 20
+const NO_UPGRADE =
+  'This route needs a WebSocket over HTTP/1.1. Let the proxy pass the headers Upgrade and Connection to the gateway.'
 const NOTHING = new Uint8Array(0)
 
 /** Serves the routes by which a program hosts an agent: pull an assignment, extend its lease, reply or fail. */
@@ -35,6 +46,11 @@ export class WorkerRoutes implements AssignmentRouterHost {
   readonly #allowed: ReadonlyMap<string, readonly string[]>
   readonly #router: AssignmentRouter
   readonly #pools = new Map<string, WorkerPool>()
+  /** Also has the retired pools that still hold assignments. */
+  readonly #openPools = new Set<WorkerPool>()
+  readonly #sockets = new Set<WorkerSocket>()
+  readonly #judges = new Map<string, WorkerJudge>()
+  #isHandingOver = false
   readonly #contracts: KnownContracts = new BoundedMap(MAX_KNOWN_CONTRACTS)
   #stopped = false
 
@@ -51,7 +67,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
   }
 
   get isLeaving(): boolean {
-    return this.#stopped || this.#calls.isDraining
+    return this.#stopped || this.#isHandingOver || this.#calls.isDraining
   }
 
   pull(exchange: HttpExchange, caller: string, agent: string): void {
@@ -59,15 +75,71 @@ export class WorkerRoutes implements AssignmentRouterHost {
     const query = parseQuery(exchange.path, PARAMETERS.jobs)
     const { lease = DEFAULT_LEASE_MS, maxDuration, idempotent, type = [], stream = [] } = query
     const commands = query.commands || undefined
-    const [types, streams] = [[...type, ...stream], stream].map((list) =>
-      list.length === 0 || type.includes('*') ? undefined : [...new Set(list)].sort()
-    )
-    if (Buffer.byteLength(String([types, streams])) > MAX_TYPES_BYTES)
-      throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
     // A draining gateway gets no new assignments, so it must not keep a worker from the others.
     const wait = Math.max(this.isLeaving ? 0 : pollTimeOf(exchange.headers), MIN_WAIT_MS)
-    const pool = this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration, commands })
+    const pool = this.#poolOf(caller, { agent, ...typesOf(type, stream), idempotent, maxDuration, commands })
     pool.pull(exchange, lease, wait, commands ?? query.confirm ?? false)
+  }
+
+  async openChannel(exchange: HttpExchange, caller: string, agent: string): Promise<void> {
+    const { clock, decoding: limit } = this.#components
+    this.checkHost(caller, agent)
+    if (!(exchange instanceof UpgradeExchange)) return refuse(exchange, usageProblem(426, NO_UPGRADE))
+    this.#assertStaying()
+    await exchange.accept(MAX_MESSAGE_BYTES, (opened) => {
+      const socket = new WorkerSocket(opened, {
+        clock,
+        limit,
+        checkHost: () => this.checkHost(caller, agent),
+        poolOf: (hello) => this.#poolOfChannel(caller, agent, hello, socket),
+        locate: (id, instance) => this.#locate(caller, id, instance),
+        closed: () => {
+          expiry?.cancel()
+          this.#sockets.delete(socket)
+        }
+      })
+      const expiry = exchange.scheduleExpiry?.(() => socket.close())
+      this.#sockets.add(socket)
+      if (this.isLeaving) socket.close()
+    })
+  }
+
+  #assertStaying(): void {
+    if (this.isLeaving) throw new MeshError('ERR_OVERLOADED', 'The node is draining. Connect to another gateway.')
+  }
+
+  #poolOfChannel(caller: string, agent: string, hello: Hello, socket: WorkerSocket): WorkerPool {
+    const { operations, idempotent, maxDuration } = hello
+    const [type, stream] = [operations, operations.filter((one) => one.stream)].map((list) =>
+      list.map((one) => one.type)
+    )
+    const types = operations.length === 0 ? { types: [] } : typesOf(type!, stream!)
+    this.#assertStaying()
+    const pool = this.#poolOf(caller, { agent, ...types, idempotent, maxDuration, commands: true }, hello)
+    pool.connect(socket)
+    return pool
+  }
+
+  async #locate(
+    caller: string,
+    id: string,
+    instance: (() => Promise<string>) | undefined
+  ): Promise<Assignment | 'elsewhere' | 'over'> {
+    const path = `/jobs/${encodeURIComponent(id)}/extend`
+    const request = {
+      op: 'update',
+      action: 'extend',
+      caller,
+      path,
+      body: NOTHING,
+      limit: this.#components.decoding
+    } as const
+    const answer = await this.#router
+      .route(id, { ...request, follows: instance && true }, instance)
+      .catch(() => undefined)
+    if (answer?.status === GONE) return 'over'
+    const held = this.assignments.get(leaseKeyOf(id, caller))
+    return held === undefined || held.isInterrupted ? 'elsewhere' : held
   }
 
   /** Keeps the lease while a request or its answer advances, whichever gateway holds the assignment. */
@@ -125,33 +197,70 @@ export class WorkerRoutes implements AssignmentRouterHost {
     return this.#poolOf(caller, spec).instance()
   }
 
+  /** Closes the channels. Resolves once each of their agents has an instance elsewhere, or has had time to get one. */
+  handOver(): Promise<void> | undefined {
+    if (this.#sockets.size === 0) return undefined
+    const { clock, agents } = this.#components
+    const names = [...this.#judges.keys()]
+    const deadline = clock.monotonic() + HAND_OVER_MS
+    const hasMoved = (name: string): boolean => Iterator.from(agents(name)).some(({ local }) => !local)
+    this.#isHandingOver = true
+    for (const socket of this.#sockets) socket.close()
+    return (async () => {
+      while (!this.#stopped && clock.monotonic() < deadline && !names.every(hasMoved))
+        await sleep(clock, HAND_OVER_POLL_MS)
+    })()
+  }
+
   drain(): void {
     for (const pool of this.#pools.values()) pool.dismiss()
   }
 
   stop(): void {
     this.#stopped = true
-    for (const pool of this.#pools.values()) pool.close(stoppedError())
+    for (const socket of this.#sockets) socket.close()
+    for (const pool of this.#openPools) pool.close(stoppedError())
   }
 
-  #poolOf(caller: string, given: PoolSpec): WorkerPool {
+  #poolOf(caller: string, given: PoolSpec, hello?: Hello): WorkerPool {
     if (this.#stopped) throw stoppedError()
     const spec = specOf(given)
-    const key = JSON.stringify([caller, spec])
+    const key = JSON.stringify([caller, spec, ...(hello === undefined ? [] : [hello])])
     const known = this.#pools.get(key)
     if (known !== undefined) return known
     // A draining node keeps its pools for the assignments that cannot move, but announces no new agent.
     this.#calls.assertAccepting()
-    const pool = new WorkerPool(this.#components, {
+    const judge = hello && (this.#judges.get(spec.agent) ?? new WorkerJudge(this.#components, spec.agent))
+    const pool: WorkerPool = new WorkerPool(this.#components, {
       caller,
       spec,
+      hello,
+      judge,
       contracts: this.#contracts,
       assignments: this.assignments,
-      closed: () => this.#pools.delete(key)
+      retired: () => {
+        this.#pools.delete(key)
+        judge?.forget(pool)
+        if (judge?.workers.size === 0) this.#judges.delete(spec.agent)
+      },
+      closed: () => this.#openPools.delete(pool)
     })
+    if (judge !== undefined) this.#judges.set(spec.agent, judge)
+    judge?.workers.add(pool)
+    this.#openPools.add(pool)
     this.#pools.set(key, pool)
     return pool
   }
+}
+
+/** Throws `ERR_USAGE`. */
+function typesOf(type: readonly string[], stream: readonly string[]): Pick<PoolSpec, 'types' | 'streams'> {
+  const [types, streams] = [[...type, ...stream], stream].map((list) =>
+    list.length === 0 || type.includes('*') ? undefined : [...new Set(list)].sort()
+  )
+  if (Buffer.byteLength(String([types, streams])) > MAX_TYPES_BYTES)
+    throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
+  return { types, streams }
 }
 
 /** Has its members in a fixed order, and no others. */

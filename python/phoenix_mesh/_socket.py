@@ -1,0 +1,157 @@
+"""One connection of a worker's channel: a WebSocket that carries its pulls and all its attempts, in batches."""
+
+import asyncio
+import contextvars
+import itertools
+import json
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Protocol
+
+from ._uploads import SLICE_BYTES
+
+if TYPE_CHECKING:
+    from websockets.asyncio.client import ClientConnection
+
+Item = dict[str, Any]
+
+# Progress that follows another message this closely waits for more. A lone value leaves at once.
+_PROGRESS_SECONDS = 0.01
+
+
+class Carried(Protocol):
+    def receive(self, item: Item) -> None:
+        """Takes an item about the attempt. After "end", "detached" and "lost", the socket has forgotten it."""
+
+    def push(self) -> None:
+        """Sends its new commands."""
+
+
+class Socket:
+    """Invariant: whatever was sent or attached is void once `is_open` is false, and its attempts have got "lost"."""
+
+    def __init__(self, connection: "ClientConnection", lease: float, free: Callable[[], int]) -> None:
+        """`free` tells how many more jobs the worker takes."""
+        from websockets.asyncio.connection import broadcast
+
+        self.is_open = True
+        self.contact = time.monotonic()
+        """When the gateway was last heard."""
+        self.has_left: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        """Done once no more jobs arrive."""
+        self._connection = connection
+        # Unlike send(), it needs no task. Each attempt bounds its own unacknowledged data.
+        self._write = broadcast
+        self._lease = lease
+        self._free = free
+        self._loop = asyncio.get_running_loop()
+        # A timer in the context of a handler would keep its job on this worker.
+        self._context = contextvars.Context()
+        self._attempts: dict[int, Carried] = {}
+        self._own_numbers = itertools.count(-1, -1)
+        self._received_jobs = 0
+        self._wanted_jobs = 0
+        self._outbox: list[bytes] = []
+        self._outbox_bytes = 0
+        self._pushing: list[Carried] = []
+        self._flush_handle: asyncio.Handle | None = None
+        self._is_flush_delayed = False
+        self._written_at = 0.0
+        self._silent_ticks = 0
+        self._ticker = self._loop.call_later(0, self._tick, context=self._context)
+
+    async def run(self, take: Callable[[Item], None]) -> None:
+        """Passes on the items that concern no known attempt. Raises ConnectionClosed at the end."""
+        try:
+            while True:
+                message = await self._connection.recv(decode=False)
+                self.contact, self._silent_ticks = time.monotonic(), 0
+                for item in json.loads(message):
+                    kind, number = item["kind"], item.get("job")
+                    if kind == "left":
+                        self._note_left()
+                    elif number is None or kind == "job":
+                        self._received_jobs += kind == "job"
+                        take(item)
+                    elif (attempt := self._attempts.get(number)) is not None:
+                        if kind in ("end", "detached"):
+                            del self._attempts[number]
+                        attempt.receive(item)
+        finally:
+            self._flush()
+            self.is_open = False
+            self._ticker.cancel()
+            self._note_left()
+            for attempt in self._attempts.values():
+                attempt.receive({"kind": "lost"})
+            self._attempts.clear()
+
+    def _note_left(self) -> None:
+        if not self.has_left.done():
+            self.has_left.set_result(None)
+
+    def carry(self, attempt: Carried, number: int) -> None:
+        self._attempts[number] = attempt
+
+    def attach(self, attempt: Carried, id: str) -> int:
+        """Returns the attempt's number. The gateway answers "attached" or "detached"."""
+        number = next(self._own_numbers)
+        self.carry(attempt, number)
+        self.send(json.dumps({"op": "attach", "job": number, "id": id}).encode())
+        return number
+
+    def detach(self, number: int) -> None:
+        if self._attempts.pop(number, None) is not None:
+            self.send(b'{"op":"detach","job":%d}' % number)
+
+    def send(self, item: bytes) -> None:
+        if self._outbox_bytes + len(item) > SLICE_BYTES:
+            self._write_outbox()
+        self._outbox.append(item)
+        self._outbox_bytes += len(item)
+        self.flush_soon()
+
+    def push_soon(self, attempt: Carried) -> None:
+        self._pushing.append(attempt)
+        if self._flush_handle is not None:
+            return
+        delay = self._written_at + _PROGRESS_SECONDS - time.monotonic()
+        if delay <= 0:
+            return self.flush_soon()
+        self._flush_handle = self._loop.call_later(delay, self._flush, context=self._context)
+        self._is_flush_delayed = True
+
+    def flush_soon(self) -> None:
+        if self._flush_handle is not None:
+            if not self._is_flush_delayed:
+                return
+            self._flush_handle.cancel()
+        self._flush_handle = self._loop.call_soon(self._flush, context=self._context)
+        self._is_flush_delayed = False
+
+    def _flush(self) -> None:
+        self._is_flush_delayed = False
+        pushing, self._pushing = self._pushing, []
+        for attempt in pushing:
+            attempt.push()
+        if (wanted := self._received_jobs + self._free()) != self._wanted_jobs:
+            self._wanted_jobs = wanted
+            self._outbox.append(b'{"op":"pull","until":%d}' % wanted)
+        self._write_outbox()
+        self._flush_handle = None
+
+    def _write_outbox(self, even_if_empty: bool = False) -> None:
+        if self.is_open and (self._outbox or even_if_empty):
+            self._write([self._connection], b"[%s]" % b",".join(self._outbox))
+            self._written_at = time.monotonic()
+        self._outbox, self._outbox_bytes = [], 0
+
+    def _tick(self) -> None:
+        """Counts ticks and not time, because a handler may have blocked the event loop."""
+        interval = max(0.01, min(1, self._lease / 6))
+        self._silent_ticks += 1
+        if self._silent_ticks * interval > max(self._lease / 3, 3 * interval, 1):
+            return self._connection.transport.abort()
+        if time.monotonic() - self._written_at >= interval / 2:
+            self._write_outbox(even_if_empty=True)
+        self._ticker = self._loop.call_later(interval, self._tick, context=self._context)
