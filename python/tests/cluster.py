@@ -95,8 +95,13 @@ class Proxy(socketserver.ThreadingTCPServer):
         self.passes_channels = False
         self.channels: dict[socket.socket, str] = {}
         """The clients of the open WebSockets, each with its backend."""
-        self.is_silent = False
-        """The open WebSockets lose all data, as when a laptop changes its network."""
+        self.uploads: list[bytes] = []
+        """What the workers have sent on their WebSockets. It is masked."""
+        self.lost: set[socket.socket] = set()
+        """These WebSockets lose all data and never close, as when a laptop changes its network."""
+        self.most_open = 0
+        """The most connections that it has had at a time."""
+        self._open: set[socket.socket] = set()
         self._turns = itertools.count()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
@@ -109,7 +114,13 @@ class Proxy(socketserver.ThreadingTCPServer):
             with contextlib.suppress(OSError):
                 client.shutdown(socket.SHUT_RDWR)
 
+    def shutdown_request(self, request: Any) -> None:
+        self._open.discard(request)
+        super().shutdown_request(request)
+
     def finish_request(self, request: Any, client_address: Any) -> None:
+        self._open.add(request)
+        self.most_open = max(self.most_open, len(self._open))
         with contextlib.suppress(OSError), request.makefile("rb") as reader:
             lines = list(itertools.takewhile(bytes.strip, reader))
             if not lines:
@@ -126,7 +137,7 @@ class Proxy(socketserver.ThreadingTCPServer):
                 request.sendall(b"HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
 
     def _tunnel(self, client: socket.socket, message: bytes, _fault: Fault) -> bool:
-        backends, is_lost = list(self.backends), False
+        backends = list(self.backends)
         with contextlib.suppress(OSError, ZeroDivisionError):
             url = backends[next(self._turns) % len(backends)]
             with socket.create_connection(("127.0.0.1", httpx.URL(url).port or 80)) as backend:
@@ -137,7 +148,7 @@ class Proxy(socketserver.ThreadingTCPServer):
                 peers = {client: backend, backend: client}
                 while peers:
                     for source in select.select(list(peers), [], [])[0]:
-                        chunk, is_lost = source.recv(65536), is_lost or self.is_silent
+                        chunk, is_lost = source.recv(65536), client in self.lost
                         if not chunk and is_lost:
                             del peers[source]
                         elif not chunk:
@@ -145,6 +156,7 @@ class Proxy(socketserver.ThreadingTCPServer):
                             break
                         elif not is_lost:
                             peers[source].sendall(chunk)
+                            self.uploads += [chunk] if source is client else []
         return self.channels.pop(client, None) is not None
 
     def _forward(self, client: socket.socket, message: bytes, fault: Fault) -> bool:

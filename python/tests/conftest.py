@@ -23,10 +23,22 @@ def cluster(shared_cluster: Cluster) -> Cluster:
     return shared_cluster
 
 
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """The rules for handlers hold on both transports."""
+    if metafunc.module.__name__ in ("test_worker", "test_worker_moves") and "transport" in metafunc.fixturenames:
+        metafunc.parametrize("transport", ["channel", "routes"])
+
+
 @pytest.fixture
-def proxy(cluster: Cluster) -> Iterator[Proxy]:
+def transport() -> str:
+    return "channel"
+
+
+@pytest.fixture
+def proxy(cluster: Cluster, transport: str) -> Iterator[Proxy]:
     """This test's round-robin proxy in front of the cluster's gateways, with `url`, `requests` and `fault`."""
     proxy = Proxy(cluster.urls)
+    proxy.passes_channels = transport == "channel"
     yield proxy
     proxy.close()
 

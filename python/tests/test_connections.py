@@ -19,6 +19,11 @@ STEPS = 40
 
 
 @pytest.fixture
+def transport() -> str:
+    return "routes"
+
+
+@pytest.fixture
 def opened(monkeypatch: pytest.MonkeyPatch) -> list[object]:
     """Gets an entry for each connection that an event loop opens."""
     entries: list[object] = []

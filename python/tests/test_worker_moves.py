@@ -85,10 +85,16 @@ def test_sigterm_hands_a_job_over_at_no_charge(pool: Pool, proxy: Proxy, drain: 
             assert old.stdin is not None and old.stdout is not None
             id = pool.submit(maxRetries=0)
             assert old.stdout.readline() == "asked\n"
-            requests = sum("/commands" in request for request in proxy.requests)
+            requests, carried = sum("/commands" in request for request in proxy.requests), len(proxy.uploads)
+
+            def is_draining() -> bool:
+                if proxy.passes_channels:
+                    return any(len(chunk) > 50 for chunk in proxy.uploads[carried:])
+                return sum("/commands" in request for request in proxy.requests) > requests
+
             old.send_signal(signal.SIGTERM)
             if expected[0] == "old":
-                until("the drain", lambda: sum("/commands" in request for request in proxy.requests) > requests)
+                until("the drain", is_draining)
                 print("old", file=old.stdin, flush=True)
             assert old.wait(60) == 0
             assert old.stdout.read() == ""
