@@ -1,6 +1,7 @@
 """Durable jobs, requests and topics of a phoenix-mesh, through its HTTP gateway."""
 
 from ._agent_calls import PublishOptions, RequestOptions, SendOptions, StreamOptions
+from ._codecs import register_codec
 from ._http import ChildOptions, SubmitOptions
 from .async_client import AsyncJobHandle, AsyncMesh
 from .client import JobHandle, Mesh
@@ -36,4 +37,5 @@ __all__ = [
     "SubmitOptions",
     "TransientError",
     "Worker",
+    "register_codec",
 ]

@@ -1,5 +1,6 @@
 """Reads annotations one at a time, so that a name that exists only for type checkers matters only where it is used."""
 
+import contextlib
 import dataclasses
 import functools
 import inspect
@@ -104,3 +105,26 @@ def member_type(kind: type, name: str) -> Any:
             module = getattr(sys.modules.get(owner.__module__), "__dict__", {})
             return resolve(hints[name], f"{kind.__name__}.{name}", module, scope)
     return Any
+
+
+def is_model(kind: Any) -> bool:
+    """Whether this is a Pydantic model. It does not import Pydantic."""
+    base = getattr(sys.modules.get("pydantic.main"), "BaseModel", None)
+    return base is not None and hasattr(base, "model_dump") and base in getattr(kind, "__mro__", ())
+
+
+def types_in(annotation: Any, enters_models: bool) -> list[Any]:
+    """The annotation, its arguments and the types of its members, at any depth."""
+    found = [annotation]
+    for each in found:
+        inner = unwrapped(each)
+        kind = typing.get_origin(inner) or inner
+        parts = [kind, *(() if kind is typing.Literal else typing.get_args(inner))]
+        if is_model(kind):
+            parts += [one.annotation for one in kind.model_fields.values() if enters_models]
+        elif is_record(kind):
+            for name in members_of(kind):
+                with contextlib.suppress(MeshError):
+                    parts.append(member_type(kind, name))
+        found += [one for one in parts if one not in found]
+    return found

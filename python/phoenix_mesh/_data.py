@@ -1,6 +1,5 @@
 """Converts the data that other languages read: a job's data, result and progress, and notifications."""
 
-import contextlib
 import dataclasses
 import functools
 import inspect
@@ -17,14 +16,18 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-from ._annotations import is_any, is_record, is_union, member_type, members_of, unwrapped
-from .errors import MeshError
+from . import _models
+from ._annotations import is_any, is_record, is_union, member_type, members_of, types_in, unwrapped
+from ._annotations import is_model as is_model
+from ._codecs import BY_CLASS, codec_for
+from .errors import MeshError, path_to, unrepresentable
 
 MAX_SAFE_INTEGER = 2**53 - 1
 SURROGATE = re.compile("[\ud800-\udfff]")
 
 # A node takes 128 levels, and the request may wrap the value.
-_MAX_DEPTH = 120
+MAX_DEPTH = 120
+_JSON_TYPES = (str, int, float, bool, dict, list)
 _SEQUENCES: dict[Any, type] = {
     **dict.fromkeys((list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable), list),
     **dict.fromkeys((set, abc.Set, abc.MutableSet), set),
@@ -33,157 +36,137 @@ _SEQUENCES: dict[Any, type] = {
 }
 
 
-def is_model(kind: type) -> bool:
-    """Whether this is a Pydantic model. It does not import Pydantic."""
-    base = getattr(sys.modules.get("pydantic.main"), "BaseModel", None)
-    return base is not None and hasattr(base, "model_dump") and issubclass(kind, base)
+def is_json_scalar(value: Any) -> bool:
+    """Whether JSON carries the value as it is."""
+    kind = type(value)
+    if kind is str:
+        return value.isascii() or not SURROGATE.search(value)
+    if kind is int:
+        return bool(-MAX_SAFE_INTEGER <= value <= MAX_SAFE_INTEGER)
+    return value is None or kind is bool or (kind is float and math.isfinite(value))
 
 
-def path_to(path: str, key: object) -> str:
-    return f"{path}.{key}" if isinstance(key, str) and key.isidentifier() else f"{path}[{key!r}]"
+def is_numpy(value: Any) -> bool:
+    """Whether this is a scalar or a plain array of NumPy. It does not import NumPy."""
+    numpy = sys.modules.get("numpy")
+    return numpy is not None and (type(value) is numpy.ndarray or isinstance(value, numpy.generic))
 
 
 def to_plain(value: object, path: str = "value") -> Any:
-    """The value as plain JSON. Raises ERR_UNREPRESENTABLE, with a path that starts with `path`."""
-    with contextlib.suppress(RecursionError):
-        plain = _plain(value, path, ())
-        if not is_too_deep(plain):
-            return plain
-    raise _unrepresentable(path, "is nested too deeply")
+    """The value as plain JSON. Raises ERR_UNREPRESENTABLE, with a path that starts with `path`.
 
-
-def is_too_deep(data: Any) -> bool:
-    level = [data]
-    for _ in range(_MAX_DEPTH):
-        members = (one.values() if isinstance(one, dict) else one for one in level if isinstance(one, dict | list))
-        level = [one for each in members for one in each if isinstance(one, dict | list)]
-        if not level:
-            return False
-    return True
-
-
-def _plain(value: Any, path: str, parents: tuple[int, ...]) -> Any:
-    if isinstance(value, Enum):
-        return _plain(value.value, path, parents)
-    if value is None or isinstance(value, bool):
+    The path "data" marks the input of a handler, in which a model must be able to read its own JSON.
+    """
+    if is_json_scalar(value):
         return value
+    try:
+        return _plain(value, path, (), path == "data")
+    except RecursionError:
+        raise unrepresentable(path, "is nested too deeply") from None
+
+
+def _plain(value: Any, path: str, parents: tuple[int, ...], is_input: bool) -> Any:
+    if type(value) in (dict, list):
+        return _plain_container(value, value, path, parents, is_input)
+    if is_json_scalar(value):
+        return value
+    if codec := codec_for(type(value)):
+        try:
+            encoded = codec.encoded(value)
+        except ValueError as error:
+            raise unrepresentable(path, str(error)) from error.__cause__
+        return _plain(encoded, path, parents, is_input)
+    if isinstance(value, Enum):
+        return _plain(value.value, path, parents, is_input)
     if isinstance(value, str):
-        if not value.isascii() and SURROGATE.search(value):
-            raise _unrepresentable(path, "has a lone surrogate, which is not valid Unicode")
+        if SURROGATE.search(value):
+            raise unrepresentable(path, "has a lone surrogate, which is not valid Unicode")
         return str.__str__(value)
     if isinstance(value, int):
-        if abs(value) > MAX_SAFE_INTEGER:
-            raise _unrepresentable(path, "is an integer that JavaScript would round. Pass it as a string")
-        return int(value)
+        if abs(int.__int__(value)) > MAX_SAFE_INTEGER:
+            raise unrepresentable(path, "is an integer that JavaScript would round. Pass it as a string")
+        return int.__int__(value)
     if isinstance(value, float):
         if not math.isfinite(value):
-            raise _unrepresentable(path, f"is {value}. Pass None or a string")
-        return float(value)
+            raise unrepresentable(path, f"is {value}. Pass None or a string")
+        return float.__float__(value)
     if isinstance(value, date | time):
         return value.isoformat()
     if isinstance(value, timedelta):
+        if timedelta(seconds=min(value.total_seconds(), 2**46)) != value:
+            raise unrepresentable(path, "is a timedelta that its seconds would round")
         return value.total_seconds()
     if isinstance(value, UUID | Decimal | PurePath):
-        return _plain(str(value), path, parents)
-    if id(value) in parents:
-        raise _unrepresentable(path, "contains itself")
-    parents = (*parents, id(value))
+        return _plain(str(value), path, parents, is_input)
     if is_model(type(value)):
-        return _plain(_dump(value, path), path, parents)
+        return _plain(_models.dump(value, path, is_input), path, parents, is_input)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        value = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if isinstance(value, abc.Mapping):
-        members = {_key(key, path): _plain(one, path_to(path, key), parents) for key, one in value.items()}
-        if len(members) < len(value):
-            raise _unrepresentable(path, "has two keys with the same text")
-        return members
+        fields = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+        return _plain_container(fields, value, path, parents, is_input)
     if isinstance(value, bytes | bytearray | memoryview):
-        raise _unrepresentable(path, "is bytes. Encode it as text, such as base64")
-    if isinstance(value, abc.Sequence | abc.Set):
-        items = [_plain(one, f"{path}[{index}]", parents) for index, one in enumerate(value)]
-        return _sorted(items) if isinstance(value, set | frozenset) else items
-    advice = "Await it first" if inspect.isawaitable(value) else "Pass JSON data, a dataclass or a Pydantic model"
-    raise _unrepresentable(path, f"is of the type {type(value).__qualname__}. {advice}")
+        raise unrepresentable(path, "is bytes. Encode it as text, such as base64")
+    if isinstance(value, abc.Mapping | abc.Sequence | abc.Set):
+        return _plain_container(value, value, path, parents, is_input)
+    # Python has no type for a long double, and gives a time in nanoseconds as an integer.
+    if is_numpy(value) and value.dtype.kind in "biufUTO" and value.dtype.char != "g":
+        return _plain(value.tolist(), path, parents, is_input)
+    if _models.is_secret(value):
+        raise unrepresentable(path, f"is a secret. {_models.SECRET_ADVICE}")
+    advice = "Pass JSON data, a dataclass or a Pydantic model, or call register_codec()"
+    advice = "Await it first" if inspect.isawaitable(value) else advice
+    raise unrepresentable(path, f"is of the type {type(value).__qualname__}. {advice}")
+
+
+def _plain_container(members: Any, owner: Any, path: str, parents: tuple[int, ...], is_input: bool) -> Any:
+    if id(owner) in parents:
+        raise unrepresentable(path, "contains itself")
+    if len(parents) >= MAX_DEPTH:
+        raise RecursionError
+    parents = (*parents, id(owner))
+    if type(members) is list or (type(members) is not dict and not isinstance(members, abc.Mapping)):
+        items = [
+            one if is_json_scalar(one) else _plain(one, f"{path}[{index}]", parents, is_input)
+            for index, one in enumerate(members)
+        ]
+        return _models.in_order(items) if isinstance(members, set | frozenset) else items
+    plain = {}
+    for key, one in members.items():
+        name = key if type(key) is str and key.isascii() else _key(key, path)
+        plain[name] = one if is_json_scalar(one) else _plain(one, path_to(path, key), parents, is_input)
+    if len(plain) < len(members):
+        raise unrepresentable(path, "has two keys with the same text")
+    return plain
 
 
 def _key(key: object, path: str) -> str:
-    plain = _plain(key, f"A key of {path}", ())
+    plain = _plain(key, f"A key of {path}", (), False)
     if isinstance(plain, list | dict):
-        raise _unrepresentable(path, f"has the key {key!r}. Use strings as keys")
+        raise unrepresentable(path, f"has the key {key!r}. Use strings as keys")
     return plain if isinstance(plain, str) else json.dumps(plain)
-
-
-def _sorted(items: list[Any]) -> list[Any]:
-    """The order of a set differs between processes, and a repeated id must come with equal data."""
-    try:
-        return sorted(items)
-    except TypeError:
-        return sorted(items, key=json.dumps)
-
-
-def _dump(model: Any, path: str) -> Any:
-    try:
-        plain = model.model_dump(mode="json", by_alias=True, warnings=False)
-    except Exception as error:
-        raise _unrepresentable(path, f"is a {type(model).__name__} that Pydantic cannot serialize: {error}") from error
-    try:
-        return _mend(plain, model.model_dump(by_alias=True, warnings=False))
-    except TypeError:
-        # Pydantic cannot dump a set of models as Python data.
-        return plain
-
-
-def _mend(plain: Any, original: Any) -> Any:
-    """Sorts the sets in a model's JSON, and puts back each NaN that Pydantic has turned into null."""
-    if isinstance(plain, dict) and isinstance(original, dict) and len(plain) == len(original):
-        return {key: _mend(one, other) for (key, one), other in zip(plain.items(), original.values(), strict=True)}
-    if isinstance(plain, list) and isinstance(original, set | frozenset):
-        return _sorted(plain)
-    if isinstance(plain, list) and isinstance(original, list | tuple) and len(plain) == len(original):
-        return list(map(_mend, plain, original))
-    return original if plain is None and isinstance(original, float) and not math.isfinite(original) else plain
-
-
-def _unrepresentable(path: str, problem: str) -> MeshError:
-    return MeshError("ERR_UNREPRESENTABLE", f"Cannot send the value as JSON: {path} {problem}.")
 
 
 def from_plain(data: Any, annotation: Any, path: str = "data") -> Any:
     """Builds what the annotation says, and never takes a class from the data. Raises ERR_VALIDATION."""
-    if is_any(annotation):
+    if (type(data) is annotation and annotation in _JSON_TYPES) or is_any(annotation):
         return data
-    adapter = adapter_for(annotation)
-    if adapter is None:
+    if has_codec(annotation) or _models.adapter_for(annotation) is None:
         return _build(data, annotation, path)
-    try:
-        # A strict model takes a date or a tuple from JSON text, but not from the parsed data.
-        return adapter.validate_python(data) if isinstance(data, bytes) else adapter.validate_json(json.dumps(data))
-    except sys.modules["pydantic"].ValidationError as error:
-        problems = [f"{functools.reduce(path_to, one['loc'], path)}: {one['msg']}" for one in error.errors()[:10]]
-        raise MeshError("ERR_VALIDATION", f"{'; '.join(problems)}.") from error
+    return _models.validate(data, annotation, path)
 
 
-def adapter_for(annotation: Any) -> Any:
-    """Pydantic's TypeAdapter, or None if the program has not imported Pydantic or it does not know the type."""
-    if not hasattr(sys.modules.get("pydantic"), "TypeAdapter"):
-        return None
+def has_codec(annotation: Any) -> bool:
+    """Whether a type in the annotation has a codec. Within a model, only Pydantic's rules apply."""
+    if not BY_CLASS:
+        return False
     try:
-        # Unions that differ in their order are equal, but not their text.
-        return _adapter(annotation, repr(annotation))
+        return any(map(codec_for, _types_in(annotation)))
     except TypeError:
-        return _adapter.__wrapped__(annotation, "")
+        return any(map(codec_for, _types_in.__wrapped__(annotation)))
 
 
 @functools.lru_cache(maxsize=256)
-def _adapter(annotation: Any, _text: str) -> Any:
-    pydantic = sys.modules["pydantic"]
-    try:
-        adapter = pydantic.TypeAdapter(annotation)
-    except (pydantic.PydanticUserError, NameError):
-        return None
-    # It is incomplete if an annotation has an undefined name. A model may still be rebuilt.
-    is_usable = getattr(adapter, "pydantic_complete", True) or (isinstance(annotation, type) and is_model(annotation))
-    return adapter if is_usable else None
+def _types_in(annotation: Any) -> list[Any]:
+    return types_in(annotation, enters_models=False)
 
 
 def _build(data: Any, annotation: Any, path: str) -> Any:
@@ -197,23 +180,33 @@ def _build(data: Any, annotation: Any, path: str) -> Any:
             if (plain := to_plain(one)) == data and type(plain) is type(data):
                 return one
         raise _invalid(path, f"one of {', '.join(map(repr, arguments))}")
+    if codec := codec_for(kind):
+        try:
+            value = codec.decode(data)
+        except Exception as error:
+            raise _invalid(path, f"a valid {kind.__name__}: {error!r}") from error
+        if kind is not codec.kind and not isinstance(value, kind):
+            raise _invalid(path, f"of the type {kind.__name__}, but is {type(value).__name__}")
+        return value
     if not isinstance(kind, type) or is_model(kind):
         advice = "Define every name in its annotations" if isinstance(kind, type) else "Use a class or Any"
         raise MeshError("ERR_CONFIG", f"Cannot build {path} from the annotation {annotation!r}. {advice}.")
     if is_record(kind):
         return _build_record(data, kind, path)
-    if kind in _SEQUENCES:
+    if kind in _SEQUENCES or issubclass(kind, list | tuple | set | frozenset):
         is_fixed = kind is tuple and arguments and arguments[-1] is not ...
         if not isinstance(data, list) or (is_fixed and len(data) != len(arguments)):
             raise _invalid(path, f"a list of {len(arguments)} items" if is_fixed else "a list")
         kinds = arguments if is_fixed else (arguments[:1] or (Any,)) * len(data)
         items = [from_plain(one, kinds[index], f"{path}[{index}]") for index, one in enumerate(data)]
-        return _construct(lambda: _SEQUENCES[kind](items), kind, path)
-    if kind in (dict, abc.Mapping, abc.MutableMapping):
+        return _construct(lambda: _SEQUENCES.get(kind, kind)(items), kind, path)
+    if kind in (abc.Mapping, abc.MutableMapping) or issubclass(kind, dict):
         if not isinstance(data, dict):
             raise _invalid(path, "an object")
-        keys, values = arguments or (Any, Any)
-        return {_build_key(key, keys, path): from_plain(one, values, path_to(path, key)) for key, one in data.items()}
+        keys, values = (*arguments, Any, Any)[:2]
+        built = {_build_key(key, keys, path): from_plain(one, values, path_to(path, key)) for key, one in data.items()}
+        create: Any = kind if issubclass(kind, dict) else dict
+        return _construct(lambda: create(built), kind, path)
     return _build_scalar(data, kind, path)
 
 
@@ -250,8 +243,15 @@ def _build_record(data: Any, kind: Any, path: str) -> Any:
     for name, is_required in names.items():
         if is_required and name not in data:
             raise MeshError("ERR_VALIDATION", f"{path_to(path, name)} is missing.")
-    members = {key: from_plain(data[key], member_type(kind, key), path_to(path, key)) for key in names if key in data}
+    members = {key: _build_member(data[key], kind, key, path) for key in names if key in data}
     return _construct(lambda: kind(**members), kind, path)
+
+
+def _build_member(data: Any, kind: Any, name: str, path: str) -> Any:
+    # A default of None needs no annotation, which may name a class that only type checkers know.
+    if data is None and getattr(kind, name, ...) is None:
+        return None
+    return from_plain(data, member_type(kind, name), path_to(path, name))
 
 
 def _build_scalar(data: Any, kind: Any, path: str) -> Any:
@@ -259,6 +259,12 @@ def _build_scalar(data: Any, kind: Any, path: str) -> Any:
     if type(data) is kind:
         return data
     if issubclass(kind, Enum) or (is_number and (kind is float or (kind is int and data.is_integer()))):
+        return _construct(lambda: kind(data), kind, path)
+    if (
+        kind is not bool
+        and type(data) in (str, int, float)
+        and issubclass(kind, (type(data), float) if is_number else str)
+    ):
         return _construct(lambda: kind(data), kind, path)
     if kind in (datetime, date, time) and isinstance(data, str):
         # Python 3.10 reads neither "Z" nor a fraction of other than 3 or 6 digits.

@@ -15,8 +15,10 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-from ._annotations import is_record, is_union, member_type, members_of, unwrapped
-from ._data import adapter_for, is_model, to_plain
+from ._annotations import is_model, is_record, is_union, member_type, members_of, unwrapped
+from ._codecs import codec_for
+from ._data import has_codec, to_plain
+from ._models import adapter_for
 
 Schema = dict[str, Any]
 
@@ -40,7 +42,7 @@ _UNKEPT_BY_OUTPUTS = ("format", "pattern", "patternProperties", "propertyNames",
 
 def input_schema(annotation: Any) -> Schema:
     """Empty if nothing is known."""
-    adapter = adapter_for(annotation)
+    adapter: Any = None if has_codec(annotation) else adapter_for(annotation)
     schema = None
     with contextlib.suppress(Exception):
         schema = adapter.json_schema()
@@ -136,6 +138,8 @@ class _Builder:
             return {"anyOf": [self._schema(one) for one in arguments]}
         if kind is typing.Literal:
             return _choice(arguments)
+        if codec_for(kind):
+            return {}
         if issubclass(kind, Enum):
             return {"type": "integer"} if issubclass(kind, Flag) else _choice(kind)
         if is_model(kind):

@@ -3,18 +3,19 @@
 The JSON passes through JavaScript and MessagePack. Whatever they would change, or JSON cannot express, becomes an
 object with the member "$py", which names its form. The forms are stored data, so a released one must stay readable.
 
-Decoding takes classes from the data, but only models, dataclasses, named tuples and enums. It calls no constructor or
-validator of theirs, because one that changes a value would change it again in each attempt.
+Decoding takes classes from the data, but only models, dataclasses, enums and subclasses of plain types. It calls no
+constructor or validator of theirs, because one that changes a value would change it again in each attempt.
 """
 
 import base64
 import collections
 import contextlib
 import dataclasses
+import functools
+import importlib
 import inspect
 import ipaddress
 import logging
-import math
 import pathlib
 import re
 import types
@@ -27,9 +28,13 @@ from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+from . import _subclasses
+from ._annotations import is_model
 from ._classes import describe_type, find, find_type, name_of
-from ._data import MAX_SAFE_INTEGER, SURROGATE, adapter_for, is_model, is_too_deep, path_to
-from .errors import MeshError
+from ._codecs import BY_NAME, codec_for
+from ._data import MAX_DEPTH, is_json_scalar, is_numpy
+from ._models import SECRET_ADVICE, adapter_for, is_secret
+from .errors import MeshError, path_to
 
 TAG = "$py"
 
@@ -60,25 +65,64 @@ class Namespace(types.SimpleNamespace):
         return hash(frozenset(vars(self)))
 
 
+class _Unsupported(MeshError):
+    """No form fits a value. If it `is_live`, such as a lock, a client or a function, no copy could be equal to it."""
+
+    is_live = False
+
+
 def encode(value: object, path: str = "value") -> Any:
     """Raises ERR_UNREPRESENTABLE, with a path that starts with `path`."""
-    with contextlib.suppress(RecursionError):
+    if _is_untagged(value):
+        return value
+    if type(value) is dict and all(map(_is_untagged, value.values())) and all(map(_is_plain_key, value)):
+        return value.copy()
+    try:
         encoded = _encode(value, path, ())
-        if not is_too_deep(encoded):
+        if not _is_too_deep(encoded):
             return encoded
+    except RecursionError:
+        pass
+    except _Unsupported as error:
+        raise MeshError(error.code, error.message) from None
     raise _unstorable(path, "is nested too deeply. Return flatter data")
 
 
+def _is_untagged(value: Any) -> bool:
+    return is_json_scalar(value) and not (type(value) is float and value.is_integer())
+
+
+def _is_plain_key(key: Any) -> bool:
+    if type(key) is not str:
+        return False
+    return key != "__proto__" if key.isidentifier() else is_json_scalar(key) and not _SPECIAL_KEY.fullmatch(key)
+
+
+def _is_too_deep(data: Any) -> bool:
+    level = [data]
+    for _ in range(MAX_DEPTH):
+        members = (one.values() if type(one) is dict else one for one in level if type(one) in (dict, list))
+        level = [one for each in members for one in each if type(one) in (dict, list)]
+        if not level:
+            return False
+    return True
+
+
 def _encode(value: Any, path: str, parents: tuple[int, ...]) -> Any:
-    kind = type(value)
-    if value is None or kind is bool or (kind is float and math.isfinite(value) and not value.is_integer()):
+    if _is_untagged(value):
         return value
+    kind = type(value)
+    if codec := codec_for(kind):
+        try:
+            encoded = codec.encoded(value)
+        except ValueError as error:
+            raise _unstorable(path, str(error)) from error.__cause__
+        return _tagged("codec", _encode(encoded, path, parents), name=codec.name)
     if kind is str:
-        return value if _is_unicode(value) else _tagged("str", _base64(value.encode(errors="surrogatepass")))
+        return _tagged("str", _base64(value.encode(errors="surrogatepass")))
     if kind is int:
         # Python refuses to convert very long decimal numbers.
-        text = hex if value.bit_length() > 2000 else str
-        return value if abs(value) <= MAX_SAFE_INTEGER else _tagged("int", text(value))
+        return _tagged("int", hex(value) if value.bit_length() > 2000 else str(value))
     if kind in (bytes, bytearray):
         return _tagged(kind.__name__, _base64(value))
     if kind in _TEXT_FORMS:
@@ -96,9 +140,9 @@ def _encode(value: Any, path: str, parents: tuple[int, ...]) -> Any:
 
 
 def _encode_container(value: Any, path: str, parents: tuple[int, ...]) -> Any:
-    kind = type(value)
+    kind: Any = type(value)
     if kind in (list, collections.deque, *_COLLECTIONS.values()):
-        items = [_encode(one, f"{path}[{index}]", parents) for index, one in enumerate(value)]
+        items = [one if _is_untagged(one) else _encode(one, f"{path}[{at}]", parents) for at, one in enumerate(value)]
         if kind is collections.deque:
             return _tagged("deque", items, maxlen=None if value.maxlen is None else str(value.maxlen))
         return items if kind is list else _tagged(kind.__name__, items)
@@ -113,24 +157,90 @@ def _encode_container(value: Any, path: str, parents: tuple[int, ...]) -> Any:
         return _tagged(kind.__name__, _encode_dict(vars(value), path, parents))
     if isinstance(value, Enum):
         members = {"name": value.name, "value": value.value}
-        return _instance("enum", kind, _storable(members, parents))
-    if _is_named_tuple(kind):
+        return _instance("enum", kind, _storable(members, path, parents))
+    if _is_named_tuple(kind) and not _subclasses.state_of(value):
         return _instance("namedtuple", kind, _encode_dict(dict(zip(kind._fields, value, strict=True)), path, parents))
     if is_model(kind):
-        return _encode_model(value, path, parents)
+        return _checked(value, _encode_model(value, path, parents), kind.model_fields, path)
     if _is_dataclass(kind):
         fields = {one.name: getattr(value, one.name) for one in dataclasses.fields(value) if hasattr(value, one.name)}
-        return _instance("dataclass", kind, **_encode_fields(value, fields, path, parents))
+        encoded = _instance("dataclass", kind, **_encode_fields(value, fields, path, parents))
+        return _checked(value, encoded, fields, path)
+    if is_numpy(value) and (array := _encode_numpy(value, path, parents)):
+        return array
+    if _subclasses.base_of(kind) and not is_secret(value):
+        return _encode_subclass(value, path, parents)
+    advice = "Return plain data, a dataclass or a Pydantic model, or call register_codec()"
     if inspect.isawaitable(value):
-        raise _unstorable(path, f"is a {kind.__name__}. Await it inside the step")
-    advice = "Return plain data, a dataclass or a Pydantic model, and read a stream or response inside the step"
-    raise _unstorable(path, f"is of the type {name_of(kind).replace(':', '.').removeprefix('builtins.')}. {advice}")
+        problem = f"is a {kind.__name__}. Await it inside the step"
+    elif is_secret(value):
+        problem = f"is of the type {_label(kind)}, and the dashboard shows stored values. {SECRET_ADVICE}"
+    else:
+        problem = f"is of the type {_label(kind)}. {advice}. Read a stream or response inside the step"
+    unsupported = _Unsupported("ERR_UNREPRESENTABLE", _unstorable(path, problem).message)
+    unsupported.is_live = callable(value) or kind.__eq__ is object.__eq__
+    raise unsupported
+
+
+def _label(kind: type) -> str:
+    return name_of(kind).replace(":", ".").removeprefix("builtins.")
+
+
+def _encode_subclass(value: Any, path: str, parents: tuple[int, ...]) -> Any:
+    content, state = _subclasses.content_of(value), _subclasses.state_of(value)
+    return _instance(
+        "subclass",
+        type(value),
+        _encode(content, path, parents),
+        state=None if state is value else _encode_dict(state, path, parents),
+        # `self.__dict__ = self` makes the items of a dict its attributes.
+        shared=state is value,
+    )
+
+
+def _encode_numpy(value: Any, path: str, parents: tuple[int, ...]) -> Any:
+    """Returns None for a type whose bytes are addresses or differ between machines."""
+    dtype = value.dtype
+    if dtype.kind not in "biufcmMSUO" or dtype.char in "gG":
+        return None
+    content = _encode(list(value.flat), path, parents) if dtype.hasobject else _base64(value.tobytes())
+    shape = list(value.shape) if type(value).__name__ == "ndarray" else None
+    return {TAG: "numpy", "value": content, "dtype": dtype.str, "shape": shape}
+
+
+def _checked(value: Any, encoded: Any, fields: Iterable[str], path: str) -> Any:
+    """A field behind a descriptor, such as a column of an ORM, may depend on state that is not stored."""
+    kind: Any = type(value)
+    copy = None
+    for name in _managed_fields(kind, tuple(fields)):
+        try:
+            copy = decode(encoded) if copy is None else copy
+            is_equal = encode(getattr(copy, name)) == encode(getattr(value, name))
+        except Exception:
+            is_equal = False
+        if not is_equal:
+            advice = "Return its id or its fields, or call register_codec()"
+            raise _unstorable(path, f"is a {_label(kind)}, whose copy would not have the same {name!r}. {advice}")
+    return encoded
+
+
+@functools.lru_cache(maxsize=256)
+def _managed_fields(kind: type, names: tuple[str, ...]) -> list[str]:
+    members = {name: inspect.getattr_static(kind, name, None) for name in names}
+    # Pydantic has a descriptor that warns of a deprecated field.
+    return [
+        name
+        for name, one in members.items()
+        if inspect.isdatadescriptor(one)
+        and not inspect.ismemberdescriptor(one)
+        and not type(one).__module__.startswith("pydantic.")
+    ]
 
 
 def _encode_dict(value: Mapping[Any, Any], path: str, parents: tuple[int, ...]) -> Any:
-    if all(type(key) is str and _is_unicode(key) and not _SPECIAL_KEY.fullmatch(key) for key in value):
-        return {key: _encode(one, path_to(path, key), parents) for key, one in value.items()}
-    return _tagged("dict", _pairs(value, path, parents))
+    if not all(map(_is_plain_key, value)):
+        return _tagged("dict", _pairs(value, path, parents))
+    return {key: one if _is_untagged(one) else _encode(one, path_to(path, key), parents) for key, one in value.items()}
 
 
 def _pairs(value: Mapping[Any, Any], path: str, parents: tuple[int, ...]) -> list[Any]:
@@ -152,7 +262,7 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
         generic=origin and describe_type(kind),
         extra=_encode_dict(extra, path, parents),
         unset=[_encode(name, path, ()) for name in (*fields, *extra) if name not in model.model_fields_set],
-        private=_storable(model.__pydantic_private__ or {}, parents),
+        private=_storable(model.__pydantic_private__ or {}, path, parents, lambda _: True),
     )
 
 
@@ -174,12 +284,12 @@ def _encode_fields(owner: Any, fields: dict[str, Any], path: str, parents: tuple
             if not is_equal:
                 raise error from None
             adapted.append(name)
-    others = {name: one for name, one in getattr(owner, "__dict__", {}).items() if name not in fields}
+    others = {name: one for name, one in _subclasses.state_of(owner).items() if name not in fields}
     is_plain = not any(map(_SPECIAL_KEY.fullmatch, encoded))
     return {
         "value": encoded if is_plain else _tagged("dict", [list(pair) for pair in encoded.items()]),
         "adapted": adapted,
-        "attributes": _storable(others, parents),
+        "attributes": _storable(others, path, parents, functools.partial(_has_default, type(owner))),
     }
 
 
@@ -188,14 +298,27 @@ def _field_adapter(kind: Any, name: str) -> Any:
     return adapter_for(fields[name].annotation)
 
 
-def _storable(attributes: Mapping[str, Any], parents: tuple[int, ...]) -> Any:
-    """Attributes that are not fields may hold a lock or a client. Those are left out."""
+def _storable(
+    attributes: Mapping[str, Any], path: str, parents: tuple[int, ...], is_needed: Callable[[str], bool] | None = None
+) -> Any:
+    """Attributes that are not fields may hold a lock, a client or the owner's parent. Those are left out.
+
+    Data that cannot be stored is refused if it `is_needed`, because the copy would silently have a default instead.
+    """
     encoded = {}
     for name, value in attributes.items():
-        with contextlib.suppress(MeshError):
+        try:
             if isinstance(name, str) and name.isidentifier() and not name.startswith("__"):
-                encoded[name] = _encode(value, name, parents)
+                encoded[name] = _encode(value, path_to(path, name), parents)
+        except MeshError as error:
+            if isinstance(error, _Unsupported) and not error.is_live and is_needed and is_needed(name):
+                raise
     return encoded
+
+
+def _has_default(kind: type, name: str) -> bool:
+    """A descriptor, such as a slot or a cached property, is no default."""
+    return not hasattr(inspect.getattr_static(kind, name, property()), "__get__")
 
 
 def _tagged(form: str, value: Any, /, **details: Any) -> dict[str, Any]:
@@ -208,10 +331,6 @@ def _instance(form: str, kind: type, value: Any, **details: Any) -> dict[str, An
 
 def _base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
-
-
-def _is_unicode(text: str) -> bool:
-    return text.isascii() or not SURROGATE.search(text)
 
 
 def _is_named_tuple(kind: type) -> bool:
@@ -277,7 +396,39 @@ def _decode_form(form: str, value: Any, data: dict[str, Any]) -> Any:
             return types.SimpleNamespace(**value)
         case "Namespace":
             return Namespace(**value)
+        case "subclass":
+            return _decode_subclass(value, data)
+        case "numpy":
+            return _decode_numpy(value, data["dtype"], data["shape"])
+        case "codec":
+            if data["name"] not in BY_NAME:
+                problem = f"A stored value needs the codec {data['name']!r}. Call register_codec() with this name."
+                raise MeshError("ERR_MALFORMED", problem)
+            return BY_NAME[data["name"]].decode(value)
     raise MeshError("ERR_MALFORMED", f"A stored value has the unknown form {form!r}. Upgrade phoenix-mesh.")
+
+
+def _decode_subclass(content: Any, data: dict[str, Any]) -> Any:
+    state = decode(data.get("state", {}))
+    for kind in find(data["class"]):
+        if isinstance(kind, type) and (base := _subclasses.base_of(kind)) and isinstance(content, base):
+            instance = _subclasses.create(kind, content)
+            if data.get("shared"):
+                object.__setattr__(instance, "__dict__", instance)
+            _subclasses.set_state(instance, state)
+            return instance
+    name = type(content).__name__
+    _log.warning("A step has stored a %s, which this program cannot rebuild. It gets a %s.", data["class"], name)
+    return content
+
+
+def _decode_numpy(content: Any, dtype: str, shape: list[int] | None) -> Any:
+    numpy = importlib.import_module("numpy")
+    if isinstance(content, list):
+        array = numpy.fromiter(content, object, len(content))
+    else:
+        array = numpy.ndarray(shape or (), dtype, bytearray(base64.b64decode(content)))
+    return array.reshape(-1)[0] if shape is None else array.reshape(shape)
 
 
 def _decode_instance(form: str, fields: dict[str, Any], data: dict[str, Any]) -> Any:
@@ -368,9 +519,10 @@ def _default_of(field: Any, fields: dict[str, Any]) -> Any:
         return field.default_factory(fields)
 
 
-def _add_attributes(instance: object, data: dict[str, Any]) -> None:
-    for name, value in decode(data.get("attributes", {})).items():
-        getattr(instance, "__dict__", {}).setdefault(name, value)
+def _add_attributes(instance: Any, data: dict[str, Any]) -> None:
+    fields = vars(instance) if is_model(type(instance)) else [one.name for one in dataclasses.fields(instance)]
+    attributes = decode(data.get("attributes", {})).items()
+    _subclasses.set_state(instance, {name: one for name, one in attributes if name not in fields})
 
 
 def _warn_of_missing(kind: type, name: str) -> None:

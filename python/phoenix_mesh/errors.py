@@ -90,3 +90,12 @@ def error_of(status: int, problem: Mapping[str, Any]) -> MeshError:
     if has_failed or problem.get("child"):
         return JobFailed(code, detail, status=status, problem=problem)
     return (MeshTimeout if code == "ERR_TIMEOUT" else MeshError)(code, detail, status=status, problem=problem)
+
+
+def path_to(path: str, key: object) -> str:
+    """The path of a member or an item, for the message of an error."""
+    return f"{path}.{key}" if isinstance(key, str) and key.isidentifier() else f"{path}[{key!r}]"
+
+
+def unrepresentable(path: str, problem: str) -> MeshError:
+    return MeshError("ERR_UNREPRESENTABLE", f"Cannot send the value as JSON: {path} {problem}.")

@@ -2,6 +2,7 @@
 
 import dataclasses
 import enum
+import json
 import sys
 import uuid
 from collections.abc import Sequence
@@ -42,6 +43,68 @@ class Event(pydantic.BaseModel, strict=True):
     score: Any = None
 
 
+class Text(str):
+    def __str__(self) -> str:
+        return "hidden"
+
+
+class Tags(list[str]):
+    pass
+
+
+class Holder(pydantic.BaseModel):
+    held: Any = None
+
+
+class Login(pydantic.BaseModel):
+    password: pydantic.SecretStr
+
+
+class Wrapped(Login):
+    @pydantic.model_serializer(mode="wrap")
+    def wrap(self, write: Any) -> Any:
+        return [write(self)]
+
+
+class Revealed(Login):
+    @pydantic.field_serializer("password", when_used="json")
+    def reveal(self, password: pydantic.SecretStr) -> str:
+        return password.get_secret_value()
+
+
+class Animal(pydantic.BaseModel):
+    name: str
+
+
+class Dog(Animal):
+    tricks: list[str] = []
+
+
+class Home(pydantic.BaseModel):
+    pets: list[Animal] = []
+    guest: pydantic.SerializeAsAny[Animal] | None = None
+    thing: pydantic.BaseModel | None = None
+
+
+class Shaped(pydantic.BaseModel):
+    role: str = pydantic.Field(default="guest", exclude=True)
+    trace: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4, exclude=True)
+    price: Annotated[float, pydantic.PlainSerializer(lambda price: round(price))] = 0
+    at: Annotated[datetime, pydantic.PlainSerializer(lambda at: at.timestamp())] | None = None
+
+
+class Renamed(pydantic.BaseModel, extra="forbid"):
+    written: int = pydantic.Field(0, serialization_alias="out")
+    read: int = pydantic.Field(0, validation_alias=pydantic.AliasChoices(pydantic.AliasPath("in", "deep"), "other"))
+    next: "list[Renamed] | Animal | None" = None
+
+
+@pydantic.dataclasses.dataclass
+class Aliased:
+    user_id: int = pydantic.Field(0, alias="userId")
+
+
+SECRET = pydantic.SecretStr("tea")
 ID = "00000000-0000-0000-0000-000000000005"
 NOON = datetime(2030, 1, 2, 12, 0, 0, 500_000, timezone.utc)
 
@@ -58,6 +121,8 @@ def either_way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) 
     [
         (Any, {"$py": "tuple", "value": []}, {"$py": "tuple", "value": []}),
         (float, 1.0, 1),
+        (Text, Text("a"), "a"),
+        (Tags, Tags(["a"]), ["a"]),
         (datetime, NOON, "2030-01-02T12:00:00.500000+00:00"),
         (timedelta, timedelta(seconds=1.5), 1.5),
         (Optional[Size], Size.SMALL, "s"),  # noqa: UP045
@@ -124,9 +189,46 @@ def test_a_model_uses_its_aliases_and_has_the_same_json_in_every_process() -> No
         ({(1, 2): 1}, "value has the key"),
         ([b""], r"value\[0\] is bytes"),
         (["\ud800"], "lone surrogate"),
+        ([timedelta.max], r"value\[0\] is a timedelta"),
+        (json.loads("[" * 130 + "]" * 130), "value is nested too deeply"),
+        ({"a": SECRET}, "value.a is a secret"),
+        ([Login(password=SECRET)], r"value\[0\].password is a secret"),
+        (Wrapped(password=SECRET), "value.password is a secret"),
+        (Holder(held={"a": [Login(password=SECRET)]}), r"value.held.a\[0\].password is a secret"),
+        (Holder(held=({pydantic.SecretBytes(b"tea")},)), r"value.held\[0\]\[0\] is a secret"),
+        (pydantic.RootModel[list[pydantic.Secret[int]]].model_validate([1]), r"value\[0\] is a secret"),
+        (pydantic.RootModel[dict[pydantic.SecretStr, int]]({SECRET: 1}), "is a secret"),
+        (Home(pets=[Dog(name="a", tricks=["sit"])]), r"value.pets\[0\].tricks would be lost"),
+        (Home(thing=Animal(name="a")), "value.thing.name would be lost"),
         (object(), "value is of the type object"),
     ],
 )
 def test_a_value_that_json_would_change_is_refused_with_its_path(value: object, problem: str) -> None:
     with pytest.raises(MeshError, match=f"ERR_UNREPRESENTABLE: .*{problem}"):
         to_plain(value)
+
+
+def test_a_model_that_loses_nothing_is_sent() -> None:
+    assert to_plain(Revealed(password=SECRET), "data") == {"password": "tea"}
+    assert to_plain(Holder(held=["*" * 10, (NOON, timedelta(1))]), "data")["held"][0] == "*" * 10
+    home = to_plain(Home(pets=[Dog(name="a")], guest=Dog(name="b", tricks=["sit"])), "data")
+    assert home == {"pets": [{"name": "a"}], "guest": {"name": "b", "tricks": ["sit"]}, "thing": None}
+    assert to_plain(Shaped(role="guest", price=2, at=NOON), "data") == {"price": 2, "at": NOON.timestamp()}
+
+
+@pytest.mark.parametrize(
+    ("value", "problem"),
+    [(Shaped(role="admin"), "role is left out of the JSON"), (Shaped(price=0.4), "price is changed by a serializer")],
+)
+def test_a_class_may_shape_a_result_but_must_read_its_data(value: Shaped, problem: str) -> None:
+    assert to_plain(value, "result") == {"price": 0, "at": None}
+    with pytest.raises(MeshError, match=rf"ERR_UNREPRESENTABLE: .*data.held\[0\].{problem}"):
+        to_plain(Holder(held=[value]), "data")
+
+
+def test_a_class_reads_the_keys_that_it_writes() -> None:
+    inner = Renamed.model_validate({"written": 1, "other": 2})
+    value = {"a": Renamed.model_validate({"in": {"deep": 3}, "next": [inner]})}
+    assert to_plain(inner, "data") == {"out": 1, "read": 2, "next": None}
+    assert from_plain(to_plain(value, "data"), dict[str, Renamed]) == value
+    assert from_plain(to_plain([Aliased(7)]), list[Aliased]) == [Aliased(7)]

@@ -6,7 +6,6 @@ import functools
 import json
 import subprocess
 import sys
-import types
 import uuid
 from collections.abc import AsyncIterator, Generator
 from datetime import date, datetime, time, timedelta
@@ -18,7 +17,6 @@ import pydantic
 import pytest
 from cluster import NODE, ROOT
 
-from phoenix_mesh import MeshError
 from phoenix_mesh._data import to_plain
 from phoenix_mesh._handlers import Handler
 
@@ -146,32 +144,3 @@ def test_a_generator_describes_its_parts_and_any_callable_its_purpose() -> None:
     integer = {"type": "integer"}
     assert Handler(Counter()).describe() == {"description": "Counts.", "input": integer, "output": integer}
     assert Handler(functools.partial(lambda data, job: None)).describe() == {}
-
-
-_LATE_NAMES = """
-import dataclasses, typing
-from phoenix_mesh._handlers import Handler
-def run(data: list[Late], job: Unknown) -> Unknown: ...
-def unreadable(data: Unknown, job): ...
-handlers = Handler(run), Handler(unreadable)
-@dataclasses.dataclass
-class Late:
-    later: Later
-    client: Unknown | None = None
-class Later(typing.TypedDict):
-    numbers: tuple[int, ...]
-"""
-
-
-@pytest.mark.usefixtures("either_way")
-@pytest.mark.parametrize("head", ["from __future__ import annotations", *[""] * (sys.version_info >= (3, 14))])
-def test_annotations_may_have_late_and_undefined_names(head: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    module = types.ModuleType("late")
-    monkeypatch.setitem(sys.modules, "late", module)
-    exec(head + _LATE_NAMES, vars(module))
-    run, unreadable = module.handlers
-    assert run.data_of({"data": [{"later": {"numbers": [1]}}]}) == [module.Late({"numbers": (1,)})]
-    assert list(run.describe()) == ["input"]
-    assert run.describe()["input"]["$defs"]["Late"]["required"] == ["later"]
-    with pytest.raises(MeshError, match=r"ERR_CONFIG: .* the data of unreadable: name 'Unknown' is not defined"):
-        unreadable.data_of({"data": 1})

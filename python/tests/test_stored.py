@@ -88,6 +88,78 @@ class Login(pydantic.BaseModel):
     password: pydantic.SecretStr
 
 
+class Text(str):
+    source: object
+
+    def __new__(cls, text: str, source: object) -> "Text":
+        made = super().__new__(cls, f"{text}!")
+        made.source = source
+        return made
+
+    def __str__(self) -> str:
+        return "hidden"
+
+
+class Attributes(dict[str, Any]):
+    def __init__(self, **items: Any) -> None:
+        super().__init__(items)
+        self.__dict__ = self
+
+
+class Items(dict[str, Any]):
+    __getattr__ = dict.__getitem__
+
+
+class Page(list[int]):
+    __slots__ = ("cursor",)
+    cursor: tuple[int]
+
+
+class Labelled(Point):
+    label: str
+
+
+class Session(pydantic.BaseModel):
+    _held: object = None
+
+    @classmethod
+    def of(cls, held: object) -> "Session":
+        made = cls()
+        made._held = held
+        return made
+
+
+@dataclasses.dataclass
+class Guarded:
+    number: int
+
+    def __post_init__(self) -> None:
+        self.lock = threading.Lock()
+
+
+def _read_guarded(guarded: Any) -> Any:
+    with guarded.lock:
+        return guarded.raw
+
+
+Guarded.number = property(_read_guarded, lambda self, number: vars(self).update(raw=number))  # type: ignore[assignment]
+
+PLAIN = [1, 1.0, "a", b"a", bytearray(b"a"), Decimal("1.10"), uuid.UUID(int=5), [1], (1,), {1}, frozenset({1}), {1: 2}]
+PLAIN += [collections.OrderedDict(b=1, a=2), collections.Counter("aab"), collections.defaultdict(list, a=[1])]
+PLAIN += [collections.deque([1], 2), date(2030, 1, 2), time(1, 2), timedelta(1, 2, 3)]
+PLAIN += [datetime(2030, 10, 27, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin"))]
+SUBCLASSES = {type(one): type(f"My{type(one).__name__}", (type(one),), {"__module__": __name__}) for one in PLAIN}
+
+
+def as_subclass(value: Any) -> Any:
+    kind = SUBCLASSES[type(value)]
+    if isinstance(value, date | time | timedelta | collections.deque | collections.defaultdict):
+        made = kind(*value.__reduce_ex__(4)[1])
+        getattr(made, "extend", getattr(made, "update", id))(value)
+        return made
+    return kind(str(value) if isinstance(value, uuid.UUID) else value)
+
+
 def person() -> Person:
     made = Person.model_validate({"fullName": "Ada", "links": ["https://example.com/a"], "7": (1.0,)})
     made._note = "private"
@@ -110,6 +182,7 @@ VALUES: dict[str, Any] = {
     "enums": [Color.RED, Color.OPAQUE, Access.READ | Access.WRITE, Access(0), {Color.RED: 1}],
     "records": [Point(1.0), Frozen(Point(1)), Doubling(2), types.SimpleNamespace(a=(1,))],
     "models": [person(), Numbers([1.0]), Link(pydantic.HttpUrl("https://example.com"))],
+    "subclasses": [*map(as_subclass, PLAIN), Text("a", None), Attributes(a=1), Items(a=1), {Text("a", 1): 1}],
     "generics": [
         Box[Person](item=person()),
         Box[list[int] | None](item=None),
@@ -148,6 +221,22 @@ def test_instances_keep_their_state_without_running_their_code() -> None:
     assert (copy.name, copy._note, copy.model_fields_set) == ("Ada!", "private", {"name", "links", "7"})
     assert copy.model_dump_json(by_alias=True) == person().model_dump_json(by_alias=True)
     assert vars(copy_of(Doubling(2))) == {"number": 4, "half": 2}
+
+
+def test_a_subclass_keeps_its_attributes_and_becomes_its_content_once_it_is_removed() -> None:
+    page, point = Page([1]), Labelled(1)
+    page.cursor, point.label = (2,), "a"
+    text, attributes = copy_of(Text("a", Path("b"))), copy_of(Attributes(a=1))
+    attributes["b"] = 2
+    assert (text, text.source, vars(attributes)) == ("a!", Path("b"), {"a": 1, "b": 2})
+    assert (copy_of(page), copy_of(page).cursor, copy_of(point), copy_of(point).label) == ([1], (2,), (1, 0), "a")
+    for name in ("deployed:Removed", "threading:Thread", f"{__name__}:Page"):
+        plain = decode(encode(text) | {"class": name})
+        assert (plain, type(plain)) == ("a!", str)
+
+
+def test_a_live_object_outside_the_fields_is_left_out() -> None:
+    assert copy_of(Session.of(threading.Lock()))._held is None
 
 
 def test_a_class_in_a_function_is_that_of_the_running_call() -> None:
@@ -238,7 +327,10 @@ def cycle() -> object:
         (lambda: {"a": [io.StringIO()]}, r"value.a\[0\] is of the type _io.StringIO"),
         (lambda: Box[Any](item=threading.Lock()), "value.item is of the type"),
         (lambda: Login(password=pydantic.SecretStr("x")), "value.password is of the type pydantic.types.SecretStr"),
-        (lambda: type("Text", (str,), {})("a"), "value is of the type .*Text"),
+        (lambda: Text("a", threading.Lock()), "value.source is of the type _thread.lock"),
+        (lambda: [os.stat(".")], r"value\[0\] is of the type os.stat_result"),
+        (lambda: Session.of(pydantic.SecretStr("x")), "value._held is of the type pydantic.types.SecretStr"),
+        (lambda: Guarded(1), "value is a test_stored.Guarded, whose copy would not have the same 'number'"),
         (lambda: Doubling, "value is of the type type"),
         (cycle, r"value\[0\].self contains itself"),
         (lambda: json.loads("[" * 130 + "]" * 130), "value is nested too deeply"),
