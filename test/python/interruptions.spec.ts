@@ -8,6 +8,7 @@ const RANGE = process.env['PYTHON_SEEDS'] ?? '214-237'
 /** The programs and faults of the default seeds reach each of these, whatever the timing. */
 const EXPECTED = [
   ...['SIGTERM', 'SIGKILL', 'gateway stop', 'gateway crash'].map((fault) => `${fault} during a handler`),
+  ...['gateway stop', 'gateway crash'].map((fault) => `${fault} with a channel`),
   ...['step', 'outer', 'child', 'wait'].flatMap((kind) => [`async replayed ${kind}`, `plain replayed ${kind}`]),
   ...['error', 'timedOut', 'interrupted', 'postpone', 'throw'].flatMap((event) => [`async ${event}`, `plain ${event}`]),
   ...['async decided', 'async nak', 'async term', 'async undone', 'parked', 'cancelled', 'drained']
@@ -26,7 +27,7 @@ needs('package-python').describe('generated programs in Python, behind a round-r
     const { reached, violations, served } = await runCampaign(packagePython(), seeds)
     if (process.env['PYTHON_SEEDS'] !== undefined) console.log(reached)
     assert.equal(violations.length, 0, violations.map(({ message }) => message).join('\n\n'))
-    assert.ok(served.length > 2 && served.every((requests) => requests > 0), `the gateways have served ${served}`)
+    assert.ok(served.length > 2 && served.every((count) => count > 0), `the gateways have served ${served}`)
     const missed = EXPECTED.filter((event) => reached[event] === undefined)
     assert.deepEqual(missed, [], `too few seeds to reach ${missed.join(', ')}`)
     assert.ok(reached['compared']! > reached['programs']! / 2, 'most programs are compared with the reference')

@@ -3,12 +3,13 @@
 import assert from 'node:assert/strict'
 import { roundRobin } from '../../kit/balancer.ts'
 import { HostProcess } from '../../kit/host-process.ts'
+import { until } from '../../kit/until.ts'
 import { type WorkerEvent, WorkerProcess } from './worker-process.ts'
 
 type Script = typeof import('../../kit/gateway-script.ts')
 
 const SCRIPT = new URL('../../kit/gateway-script.ts', import.meta.url)
-/** Every third worker cannot open a channel, so it uses a request for each exchange. */
+/** One worker in three cannot open a channel, so it uses a request for each exchange. */
 const WITHOUT_CHANNEL = 3
 const DRAIN_SECONDS = 60
 /** A worker that still drains after this is killed, as by an orchestrator. A slow outer step may keep it that long. */
@@ -35,6 +36,7 @@ export class Deployment implements AsyncDisposable {
   readonly #started = new AsyncDisposableStack()
   readonly #gateways: Gateway[] = []
   readonly #workers: WorkerProcess[] = []
+  readonly #withoutChannel = new WeakSet<WorkerProcess>()
   #proxy!: Awaited<ReturnType<typeof roundRobin>>
   #spareGateway: Promise<Gateway> | undefined
   #spareWorker: WorkerProcess | undefined
@@ -63,6 +65,8 @@ export class Deployment implements AsyncDisposable {
   async prepare(): Promise<void> {
     this.#spareWorker ??= this.#startWorker()
     await (this.#spareGateway ??= this.#startGateway())
+    const expected = this.#workers.filter((worker) => !this.#withoutChannel.has(worker)).length
+    await until('the workers to open their channels', () => this.#proxy.channels().length >= expected)
   }
 
   /** The indexes of the gateways that hold a worker's channel. */
@@ -113,7 +117,8 @@ export class Deployment implements AsyncDisposable {
 
   #addWorker(worker: WorkerProcess): void {
     this.#workers.push(worker)
-    const url = ++this.#added % WITHOUT_CHANNEL === 2 ? this.#proxy.urlWithoutUpgrades : this.#proxy.url
+    if (++this.#added % WITHOUT_CHANNEL === 2) this.#withoutChannel.add(worker)
+    const url = this.#withoutChannel.has(worker) ? this.#proxy.urlWithoutUpgrades : this.#proxy.url
     worker.serve({ url, ...WORKER_OPTIONS })
     void worker.closed.then((code) => {
       if (this.#workers.includes(worker))
