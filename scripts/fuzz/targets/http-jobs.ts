@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { toPlainText } from '../../../protocols/envelope/json/json.ts'
-import { type Command, parseCommands } from '../../../protocols/http2/commands.ts'
+import { parseChannelMessage } from '../../../protocols/http2/channel.ts'
+import { type Command, parseCommands, readCommands as readRequest } from '../../../protocols/http2/commands.ts'
 import { parseStepError, WORKER_CALLS } from '../../../protocols/http2/jobs.ts'
 import { asksReplication, PARAMETERS, parseQuery, splitLimit } from '../../../protocols/http2/query.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
@@ -50,6 +51,24 @@ const requests = [
 
 function readCommands(body: Uint8Array): void {
   parseCommands(body).commands.forEach(convert)
+}
+
+const schema = { type: 'object' }
+const operations = [{ type: 'ask', stream: true, description: 'Asks.', input: schema, output: schema }]
+const subscriptions = [{ pattern: 'a.*', queue: 'q', durable: true }]
+const channelMessages = [
+  [],
+  [{ op: 'hello', worker: 'w', concurrency: 2, lease: 5, maxDuration: 5, idempotent: true, operations, subscriptions }],
+  [{ op: 'pull', until: 3 }, { op: 'attach', job: -1, id: 'a' }, { op: 'detach', job: 1 }, { op: 'leave' }],
+  [{ op: 'part', job: 1, index: 0, data_base64: 'AA==' }],
+  requests.slice(0, 3).map((request) => ({ op: 'commands', job: 1, request }))
+]
+
+function readChannel(message: Uint8Array): void {
+  for (const item of parseChannelMessage(message)) {
+    if (item.op === 'commands') readRequest(item.request).commands.forEach(convert)
+    if (item.op === 'part') dataIn(item)
+  }
 }
 
 function convert(command: Command): void {
@@ -115,6 +134,13 @@ export const httpJobs: readonly Target[] = [
     samples: requests,
     codes
   }),
+  target({ name: 'worker channel', read: readChannel, inputs: channelMessages.map(json), codes }),
+  editedTarget({
+    name: 'worker channel, edited',
+    read: (items) => readChannel(json(items)),
+    samples: channelMessages,
+    codes
+  }),
   target({ name: 'HTTP step error', read: readError, inputs: errors.map(json) }),
   editedTarget({ name: 'HTTP step error, edited', read: (body) => readError(json(body)), samples: errors }),
   target({ name: 'HTTP job query', read: readQuery, inputs: queries.map((query) => Buffer.from(query)), codes }),
@@ -129,6 +155,7 @@ export const httpJobs: readonly Target[] = [
         dataForm: 'tagged',
         wait: 5,
         canTake: true,
+        follows: true,
         hold: 'h'
       }),
       encodeCall({ op: 'release', hold: 'h' })

@@ -30,11 +30,8 @@ export class AgentListing {
     this.#components = components
   }
 
-  answer(exchange: HttpExchange, caller = exchange.caller): void {
-    if (
-      caller !== undefined &&
-      parseQuery(exchange.path, { describe: PARAMETERS.agents.describe }, 'ignore').describe
-    ) {
+  answer(exchange: HttpExchange, caller: string): void {
+    if (parseQuery(exchange.path, { describe: PARAMETERS.agents.describe }, 'ignore').describe) {
       this.#describe(exchange, caller).catch((error: unknown) => refuse(exchange, problemOf(error)))
       return
     }

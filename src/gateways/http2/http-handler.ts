@@ -241,7 +241,7 @@ export class HttpHandler {
         return this.#describe(exchange, caller)
       case 'health': // Never reached: it is answered before the caller is authenticated.
       case 'agents':
-        return void this.#listing.answer(exchange)
+        return void this.#listing.answer(exchange, caller)
       case 'submit':
         return this.#each(exchange, route, (call) => this.#submit(exchange, caller, route.agent, call), locationOf)
       default:

@@ -213,6 +213,15 @@ function workerPaths(): Record<string, object> {
   return {
     '/agents/{name}/jobs': { post: operation('pullJob', 'Host an agent and wait for a job', pull, pulled) },
     '/jobs/{id}/extend': action('extendJob', 'Extend the lease', [...inQuery(PARAMETERS.extend), PREFER]),
+    '/agents/{name}/channel': {
+      get: operation('openChannel', 'Host an agent over one WebSocket', [inPath('name')], {
+        101: { description: 'Open' }
+      })
+    },
+    '/jobs/{id}/fetch': action('fetchJob', 'Get a job that was too large for its channel', [], undefined, {
+      200: pulled[200],
+      410: updated[410]
+    } as never),
     '/jobs/{id}/working': action('restartDuration', 'Restart maxDuration', []),
     '/jobs/{id}/parts': action('sendPart', 'Send one part of a stream', index, DATA),
     '/jobs/{id}/postpone': action('postponeJob', 'Run the job later, without using a retry', [], delay),

@@ -20,7 +20,7 @@ import { AssignmentRouter, type AssignmentRouterHost } from './assignment-router
 import type { KnownContracts } from './pool-contract.ts'
 import { WorkerJudge } from './worker-judge.ts'
 import { WorkerPool } from './worker-pool.ts'
-import { WorkerSocket } from './worker-socket.ts'
+import { type MessageSocket, WorkerSocket } from './worker-socket.ts'
 
 const DEFAULT_LEASE_MS = 30_000
 /** Even a pull that does not want to wait needs time to fetch work that waits at its sender. */
@@ -82,26 +82,28 @@ export class WorkerRoutes implements AssignmentRouterHost {
   }
 
   async openChannel(exchange: HttpExchange, caller: string, agent: string): Promise<void> {
-    const { clock, decoding: limit } = this.#components
     this.checkHost(caller, agent)
     if (!(exchange instanceof UpgradeExchange)) return refuse(exchange, usageProblem(426, NO_UPGRADE))
     this.#assertStaying()
     await exchange.accept(MAX_MESSAGE_BYTES, (opened) => {
-      const socket = new WorkerSocket(opened, {
-        clock,
-        limit,
-        checkHost: () => this.checkHost(caller, agent),
-        poolOf: (hello) => this.#poolOfChannel(caller, agent, hello, socket),
-        locate: (id, instance) => this.#locate(caller, id, instance),
-        closed: () => {
-          expiry?.cancel()
-          this.#sockets.delete(socket)
-        }
-      })
+      const socket = this.serveChannel(opened, caller, agent)
       const expiry = exchange.scheduleExpiry?.(() => socket.close())
-      this.#sockets.add(socket)
-      if (this.isLeaving) socket.close()
+      exchange.onClosed = () => expiry?.cancel()
     })
+  }
+
+  serveChannel(opened: MessageSocket, caller: string, agent: string): WorkerSocket {
+    const socket: WorkerSocket = new WorkerSocket(opened, {
+      clock: this.#components.clock,
+      limit: this.#components.decoding,
+      checkHost: () => this.checkHost(caller, agent),
+      poolOf: (hello) => this.#poolOfChannel(caller, agent, hello, socket),
+      locate: (id, instance) => this.#locate(caller, id, instance),
+      closed: () => this.#sockets.delete(socket)
+    })
+    this.#sockets.add(socket)
+    if (this.isLeaving) socket.close()
+    return socket
   }
 
   #assertStaying(): void {

@@ -1,6 +1,5 @@
 /** The gateway's end of a worker's channel: one WebSocket for its pulls and all its attempts. */
 
-import type { WebSocket } from 'ws'
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import {
@@ -28,6 +27,15 @@ const SHORT_ITEM_BYTES = 1_024
 /** The close code "going away" of RFC 6455. */
 const GOING_AWAY = 1001
 
+/** The part of a WebSocket that a channel uses. */
+export interface MessageSocket {
+  readonly bufferedAmount: number
+  on(event: 'message' | 'error' | 'close', listener: (message: Buffer) => void): unknown
+  send(message: string): void
+  close(code: number): void
+  terminate(): void
+}
+
 export interface WorkerSocketHost {
   readonly clock: Clock
   readonly limit: DecodeLimit
@@ -36,13 +44,13 @@ export interface WorkerSocketHost {
   /** Throws unless the caller may still host the agent. */
   checkHost(): void
   locate(id: string, instance: (() => Promise<string>) | undefined): Promise<Assignment | 'elsewhere' | 'over'>
-  closed(socket: WorkerSocket): void
+  closed(): void
 }
 
 /** Invariant: the pool has one pull for each job that the worker has asked for and not been sent, unless it is silent. */
 export class WorkerSocket implements CarriedAttemptsHost {
   readonly liveness: Liveness
-  readonly #socket: WebSocket
+  readonly #socket: MessageSocket
   readonly #host: WorkerSocketHost
   readonly #attempts = new CarriedAttempts(this)
   readonly #pulls = new Set<Pull>()
@@ -61,7 +69,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
   #isFlushDue = false
   #timer: Timer
 
-  constructor(socket: WebSocket, host: WorkerSocketHost) {
+  constructor(socket: MessageSocket, host: WorkerSocketHost) {
     this.#socket = socket
     this.#host = host
     this.#heardAt = host.clock.monotonic()
@@ -69,7 +77,10 @@ export class WorkerSocket implements CarriedAttemptsHost {
     this.#timer = host.clock.after(HELLO_MS, () => this.close(new MeshError('ERR_USAGE', 'The worker sent no hello.')))
     socket.on('message', (message: Buffer) => this.#receive(message))
     socket.on('error', () => this.close())
-    socket.on('close', () => this.close())
+    socket.on('close', () => {
+      this.close()
+      this.#timer.cancel()
+    })
   }
 
   /** The worker then connects again, unless it was leaving. An `error` is sent to it first. */
@@ -83,10 +94,9 @@ export class WorkerSocket implements CarriedAttemptsHost {
     this.#attempts.close()
     if (this.#isLeaving) this.#pool?.retire()
     else this.#pool?.disconnect(this)
-    this.#host.closed(this)
-    if (this.#socket.readyState === this.#socket.CLOSED) return
-    const timer = this.#host.clock.after(CLOSE_MS, () => this.#socket.terminate())
-    this.#socket.once('close', () => timer.cancel()).close(GOING_AWAY)
+    this.#host.closed()
+    this.#timer = this.#host.clock.after(CLOSE_MS, () => this.#socket.terminate())
+    this.#socket.close(GOING_AWAY)
   }
 
   send(item: string): void {
