@@ -9,11 +9,16 @@ import types
 from collections.abc import Mapping
 from typing import Any
 
-# The gateway reads only these. Others may hold credentials.
+from ._secrets import MASK, is_secret_header, masked
+from ._unavailable import Unavailable
+
+# The gateway reads only these.
 _HEADERS = ("retry-after", "retry-after-ms", "x-should-retry", "x-request-id", "request-id")
 _BODY_MEMBERS = ("error", "code", "type", "message", "details", "error_code")
 # botocore's response is a dict.
 _AWS = "response.ResponseMetadata"
+_UNREAD = Unavailable("a body that was too large or unread")
+_SENT = Unavailable("the content of a request")
 
 
 def at(owner: Any, path: str) -> Any:
@@ -70,31 +75,46 @@ def _content_of(response: Any) -> str:
     return content.decode(errors="replace") if isinstance(content, bytes) else ""
 
 
-def describe_part(value: Any, max_chars: int) -> dict[str, Any] | None:
+def describe_part(value: Any, max_chars: int, is_whole: bool = False) -> dict[str, Any] | None:
     """A response, a request or headers as JSON. Returns None for any other value."""
     library = next((name for kind in type(value).__mro__ if _is_known(name := kind.__module__.split(".")[0])), None)
+    headers_in = _all_headers_in if is_whole else _headers_in
     if isinstance(value, email.message.Message) or (isinstance(value, Mapping) and type(value) is not dict):
         is_headers = isinstance(value, email.message.Message) or library is not None
-        return {"headers": _headers_in(value)} if is_headers else None
+        return {"headers": headers_in(value)} if is_headers else None
     if isinstance(status := at(value, "status_code"), int) and at(value, "headers") is not None:
-        content = _content_of(value)
-        return {
-            "library": library,
-            "status": int(status),
-            "headers": _headers_in(value.headers),
-            "content": content if len(content) <= max_chars else "",
-            **_target_of(at(value, "request")),
+        part = {"library": library, "status": int(status), "headers": headers_in(value.headers)}
+        part |= _target_of(at(value, "request"), is_whole)
+        if not is_whole:
+            return part | {"content": content if len(content := _content_of(value)) <= max_chars else ""}
+        body = at(value, "_content")
+        # Latin-1 has a character for each byte.
+        text = masked(body).decode("latin-1") if isinstance(body, bytes) and len(body) <= max_chars else None
+        return part | {
+            "body": text,
+            "reason": text_at(value, "reason", "reason_phrase"),
+            "encoding": text_at(value, "encoding"),
         }
-    return {"library": library, **_target_of(value)} if library and _target_of(value) else None
+    target = _target_of(value, is_whole) if library else None
+    return {"library": library, **target} if target else None
+
+
+def _all_headers_in(headers: Any) -> dict[str, str]:
+    try:
+        return {name: MASK if is_secret_header(name) else masked(str(value)) for name, value in headers.items()}
+    except Exception:
+        return {}
 
 
 def _is_known(library: str) -> bool:
     return library in ("httpx", "httpx2", "requests", "multidict")
 
 
-def _target_of(request: Any) -> dict[str, str]:
+def _target_of(request: Any, is_whole: bool) -> dict[str, str]:
     method, url = text_at(request, "method"), at(request, "url")
-    return {"method": method, "url": str(url).partition("?")[0][:200]} if method and url else {}
+    if not (method and url):
+        return {}
+    return {"method": method, "url": masked(str(url)) if is_whole else str(url).partition("?")[0][:200]}
 
 
 def restore_part(part: dict[str, Any]) -> Any:
@@ -104,16 +124,28 @@ def restore_part(part: dict[str, Any]) -> Any:
         headers[name] = value
     if "library" not in part:
         return headers
-    content = part.get("content", "").encode()
+    body = part.get("body")
+    content = part["content"].encode() if "content" in part else _UNREAD if body is None else body.encode("latin-1")
     with contextlib.suppress(Exception):
         library: Any = importlib.import_module(part["library"]) if _is_known(part["library"]) else None
         request = library.Request(part["method"], part["url"]) if "url" in part else None
+        if request is not None:
+            vars(request).update(headers=_SENT, _content=_SENT, body=_SENT)
         if "status" not in part:
             return request
-        if part["library"] != "requests":
-            return library.Response(part["status"], headers=part["headers"], content=content, request=request)
-        response = library.Response()
-        response.headers.update(part["headers"])
-        vars(response).update(status_code=part["status"], _content=content, request=request, url=part.get("url"))
+        if part["library"] == "requests":
+            response = library.Response()
+            vars(response).update(status_code=part["status"], request=request, url=part.get("url"))
+            vars(response).update(reason=part.get("reason"), _content_consumed=True)
+        else:
+            # The body is already decoded, so the constructor must not see a content-encoding.
+            extensions = {"reason_phrase": part["reason"].encode()} if part.get("reason") else {}
+            response = library.Response(part["status"], request=request, extensions=extensions)
+        response.headers.update(
+            library.Headers(part["headers"], "utf-8") if hasattr(library, "Headers") else part["headers"]
+        )
+        response._content = content
+        if part.get("encoding"):
+            response.encoding = part["encoding"]
         return response
     return types.SimpleNamespace(status_code=part.get("status"), headers=headers, content=content)

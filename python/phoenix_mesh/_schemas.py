@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import json
 import re
+import sys
 import typing
 from collections import abc
 from datetime import date, datetime, time, timedelta
@@ -36,8 +37,12 @@ _SCALARS: dict[type, Schema] = {
     UUID: {"type": "string", "format": "uuid"},
     **{kind: {"type": "string"} for kind in (str, Decimal, PurePath)},
 }
-# A time may have no zone, a pattern is in Python's dialect, and a subclass may add members.
-_UNKEPT_BY_OUTPUTS = ("format", "pattern", "patternProperties", "propertyNames", "discriminator", "uniqueItems")
+# A time may have no zone, a pattern is in Python's dialect, and nothing validates a field after an assignment.
+_UNKEPT_BY_OUTPUTS = (
+    *("format", "pattern", "patternProperties", "propertyNames", "discriminator", "uniqueItems", "multipleOf"),
+    *("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "minLength", "maxLength"),
+)
+_TYPE_RULES = ("type", "$ref", "enum", "const", "anyOf")
 
 
 def input_schema(annotation: Any) -> Schema:
@@ -62,10 +67,15 @@ def output_schema(annotation: Any) -> Schema:
     for one in _all_schemas(schema):
         for keyword in _UNKEPT_BY_OUTPUTS:
             one.pop(keyword, None)
+        # A subclass may add members.
         if one.get("additionalProperties") is False:
             del one["additionalProperties"]
         if "oneOf" in one:
             one["anyOf"] = one.pop("oneOf")
+        # `name: str = None` is common, although no type checker accepts it.
+        if one.get("default", ...) is None and (rules := {key: one.pop(key) for key in _TYPE_RULES if key in one}):
+            branches = rules["anyOf"] if rules.keys() == {"anyOf"} else [rules]
+            one["anyOf"] = [*(each for each in branches if each != {"type": "null"}), {"type": "null"}]
     # MCP then sends an object without a wrapper, as it does without a schema.
     if any(_target(one, schema).get("type") == "object" for one in schema.get("anyOf", ())):
         schema["x-bare-object"] = True
@@ -173,7 +183,7 @@ class _Builder:
         return name
 
     def _model(self, kind: Any) -> Schema:
-        schema: Schema = kind.model_json_schema(mode="serialization" if self._is_output else "validation")
+        schema: Schema = _written_schema(kind) if self._is_output else kind.model_json_schema()
         names = {_DEFINITIONS + name: self._reserve(name) for name in schema.get("$defs", ())}
         for one in _all_schemas(schema):
             one.pop("discriminator", None)
@@ -191,13 +201,25 @@ class _Builder:
         for name in members:
             with contextlib.suppress(Exception):
                 properties[name] = self._schema(member_type(kind, name))
-                # `name: str = None` is common, although no type checker accepts it.
-                if self._is_output and getattr(kind, name, ...) is None and "anyOf" not in properties[name]:
-                    properties[name] = {"anyOf": [properties[name], {"type": "null"}]}
+                if getattr(kind, name, ...) is None:
+                    properties[name]["default"] = None
         required = [name for name, is_required in members.items() if is_required]
         if issubclass(kind, tuple):
             return _tuple(list(properties.values()), len(required))
         return {"type": "object", "title": kind.__name__, "properties": properties, "required": required}
+
+
+def _written_schema(model: Any) -> Any:
+    """Pydantic assumes that a serializer without a return annotation keeps the type of its field."""
+    base: Any = sys.modules["pydantic.json_schema"].GenerateJsonSchema
+
+    def ser_schema(self: Any, schema: Any) -> Any:
+        known = base.ser_schema(self, schema)
+        is_own = getattr(schema.get("function"), "__module__", "").partition(".")[0] == "pydantic"
+        return {} if known is None and schema["type"].startswith("function") and not is_own else known
+
+    generator = type("Generator", (base,), {"ser_schema": ser_schema})
+    return model.model_json_schema(mode="serialization", schema_generator=generator)
 
 
 def _tuple(items: list[Schema], required: int) -> Schema:

@@ -34,6 +34,7 @@ from ._classes import describe_type, find, find_type, name_of
 from ._codecs import BY_NAME, codec_for
 from ._data import MAX_DEPTH, is_json_scalar, is_numpy
 from ._models import SECRET_ADVICE, adapter_for, is_secret
+from ._unavailable import Unavailable
 from .errors import MeshError, path_to
 
 TAG = "$py"
@@ -400,6 +401,8 @@ def _decode_form(form: str, value: Any, data: dict[str, Any]) -> Any:
             return _decode_subclass(value, data)
         case "numpy":
             return _decode_numpy(value, data["dtype"], data["shape"])
+        case "unavailable":
+            return Unavailable(*value)
         case "codec":
             if data["name"] not in BY_NAME:
                 problem = f"A stored value needs the codec {data['name']!r}. Call register_codec() with this name."

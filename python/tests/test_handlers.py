@@ -66,6 +66,18 @@ class Visit(pydantic.BaseModel, extra="forbid"):
     next: "Visit | None" = None
 
 
+class Loose(pydantic.BaseModel):
+    at: Annotated[datetime, pydantic.PlainSerializer(lambda at: at.timestamp())]
+    size: Size = None  # type: ignore[assignment]
+    path: Path = Path("a")
+
+
+class Listed(Loose):
+    @pydantic.model_serializer
+    def write(self):  # type: ignore[no-untyped-def]
+        return [1]
+
+
 class LongVisit(Visit):
     nights: int = 9
 
@@ -114,6 +126,8 @@ def test_mcp_clients_accept_what_travels_and_nothing_else() -> None:
 def test_an_output_admits_every_value_of_its_type() -> None:
     visit = Visit(startsAt=NAIVE, limit=1, next=Visit(startsAt=NAIVE, limit=1))
     cases = [(Trip, Trip([visit], timedelta(1))), (Visit, LongVisit(startsAt=NAIVE, limit=1)), (Visit | None, None)]
+    cases += [(Loose, Loose(at=NAIVE)), (list[Listed], [Listed(at=NAIVE)])]
+    assert described(Loose)["output"]["properties"]["path"]["type"] == "string"
     tools = as_tools(*cases, (datetime, NAIVE), (time, time(1)), (timedelta, timedelta(1)))
     assert [one["output"] for one in tools] == [[]] * len(tools)
     assert described(Visit)["input"]["required"] == described(Visit)["output"]["required"] == ["startsAt"]

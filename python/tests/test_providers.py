@@ -1,7 +1,6 @@
 """The values and errors of real client libraries, against a mock server. A test is skipped without its library."""
 
 import asyncio
-import json
 import socket
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -12,7 +11,9 @@ import pydantic
 import pytest
 from javascript import in_javascript
 from provider import Provider
+from test_thrown import readable
 
+from phoenix_mesh import MeshError
 from phoenix_mesh._data import to_plain
 from phoenix_mesh._stored import decode, encode
 from phoenix_mesh._thrown import describe, restore
@@ -75,7 +76,7 @@ def error_of(call: Callable[[str], object], url: str) -> Any:
 def judge(errors: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     """Returns a node's verdicts, and the errors that a later attempt gets."""
     described = {name: describe(error) for name, error in errors.items()}
-    assert KEY not in json.dumps(described)
+    assert KEY not in "".join(map(readable, described.values()))
     results = in_javascript("[transientOf(storeError(value), 0), storeError(value)]", described)
     copies = {name: restore(stored) for name, (_, stored) in results.items()}
     for name, error in errors.items():
@@ -107,6 +108,34 @@ def test_outages_are_transient_and_mistakes_are_not(library: str, provider: Prov
         response = copy.response
         assert type(response) is type(errors["429"].response)
         assert (response.status_code, response.headers["Retry-After"], response.json()) == (429, "7", {"message": "no"})
+
+
+@pytest.mark.parametrize("library", ["httpx", "requests", "openai", "anthropic"])
+def test_a_response_keeps_its_body_and_headers(library: str, provider: Provider) -> None:
+    headers = {"X-RateLimit-Remaining-Tokens": "5", "Location": "/next", "X-Session-Id": KEY}
+    provider.answer(409, {"rows": [f"row {number} é" for number in range(2000)]}, headers)
+    error = error_of(CLIENTS[library], provider.url)
+    copy = judge({"conflict": error})[1]["conflict"]
+    assert (type(copy), copy.response.json(), copy.response.text) == (
+        type(error),
+        error.response.json(),
+        error.response.text,
+    )
+    assert dict(copy.response.headers.items()) == {
+        name: value.replace(KEY, "***") for name, value in error.response.headers.items()
+    }
+    assert getattr(copy, "body", None) == getattr(error, "body", None)
+    with pytest.raises(MeshError, match="ERR_UNREPRESENTABLE"):
+        copy.response.request.headers.get("content-type")
+
+
+def test_the_unread_body_of_urllib_is_only_in_the_original(provider: Provider) -> None:
+    provider.answer(409, "taken")
+    error = error_of(CLIENTS["urllib"], provider.url)
+    copy = judge({"conflict": error})[1]["conflict"]
+    assert (error.read(), copy.code, getattr(copy, "exceptions", None)) == (b"taken", 409, None)
+    with pytest.raises(MeshError, match="ERR_UNREPRESENTABLE"):
+        copy.read()
 
 
 def test_openai_errors(provider: Provider) -> None:

@@ -1,23 +1,30 @@
 """A step's exception is classified by a node's rules, and comes back as the same kind of exception."""
 
 import asyncio
+import base64
 import builtins
 import dataclasses
 import errno
+import importlib
 import json
 import pickle
+import random
+import re
 import ssl
 import subprocess
+import threading
 import traceback
 import urllib.error
+import zlib
 from collections.abc import Callable
 from typing import Any
 
 import pydantic
 import pytest
 from javascript import in_javascript
+from workers import Pool
 
-from phoenix_mesh import JobFailed, MeshError, MeshTimeout, TransientError
+from phoenix_mesh import Job, JobFailed, MeshError, MeshTimeout, TransientError
 from phoenix_mesh._thrown import describe, restore
 
 
@@ -49,7 +56,21 @@ class Hostile(Exception):
 
 
 class Count(pydantic.BaseModel):
-    count: int
+    count: pydantic.PositiveInt
+    items: list[int] = []
+
+    @pydantic.field_validator("count")
+    @classmethod
+    def check(cls, count: int) -> int:
+        if count == 13:
+            raise ValueError("unlucky")
+        return count
+
+
+@dataclasses.dataclass
+class Login:
+    user: str
+    password: str
 
 
 def caught(call: Callable[[], object]) -> Exception:
@@ -61,6 +82,10 @@ def caught(call: Callable[[], object]) -> Exception:
 def wrapped(error: Exception, cause: BaseException | None) -> Exception:
     error.__cause__ = cause or error
     return error
+
+
+def readable(described: dict[str, Any]) -> str:
+    return json.dumps(described) + zlib.decompress(base64.b85decode(described["pythonCopy"])).decode()
 
 
 def replayed(error: BaseException) -> Any:
@@ -99,14 +124,20 @@ def test_causes_and_reasons_are_restored() -> None:
 
 
 def test_a_validation_error_keeps_its_problems() -> None:
-    copy = replayed(caught(lambda: Count.model_validate({"count": "x"})))
-    assert isinstance(copy, pydantic.ValidationError)
-    assert [(one["type"], one["loc"]) for one in copy.errors()] == [("int_parsing", ("count",))]
+    calls: list[Callable[[], object]] = [
+        lambda: Count.model_validate({"count": "x"}),
+        lambda: Count.model_validate_json('{"count": -1, "items": 1}'),
+        lambda: Count.model_validate({"count": 13}),
+    ]
+    for call in calls:
+        error: Any = caught(call)
+        copy = replayed(error)
+        assert (type(copy), str(copy), repr(copy.errors())) == (type(error), str(error), repr(error.errors()))
 
 
 def test_a_text_that_cannot_be_computed_again_is_kept() -> None:
     copy = replayed(Opaque())
-    assert (isinstance(copy, Opaque), str(copy), copy.source) == (True, "from a list_iterator", None)
+    assert (isinstance(copy, Opaque), str(copy)) == (True, "from a list_iterator")
 
 
 def test_a_class_may_be_local_or_removed() -> None:
@@ -114,7 +145,11 @@ def test_a_class_may_be_local_or_removed() -> None:
         pass
 
     assert type(replayed(Local("a"))) is Local
-    described = json.loads(json.dumps(describe(Local("a"))).replace("Local", "Removed"))
+    removed = type("Removed", (LookupError,), {})
+    described = describe(removed("a"))
+    removed.__qualname__ = "Renamed"
+    assert repr(restore(described)) == "LookupError('a')"
+    del described["pythonCopy"]
     assert repr(restore(described)) == "LookupError('a')"
     described["python"] = json.dumps({"classes": ["builtins:print", "builtins:SystemExit"], "text": "a"})
     assert repr(restore(described)) == "Exception('a')"
@@ -170,9 +205,10 @@ def test_a_description_is_small_and_never_fails() -> None:
     chain: Exception = ValueError("é" * 10_000)
     for _ in range(1000):
         chain = wrapped(Busy(status_code=429, **{f"field{n}": "😀" * 5000 for n in range(20)}), chain)
-    for error in (chain, ValueError("x" * 20_000_000), ValueError("\ud800"), Hostile(), caught(lambda: recurse())):
-        described = describe(error)
-        assert len(json.dumps(described, ensure_ascii=False).encode()) < 25_000
+    errors = (chain, ValueError("x" * 20_000_000), ValueError("\ud800"), Hostile(), caught(lambda: recurse()))
+    descriptions = {str(index): describe(error) for index, error in enumerate(errors)}
+    assert in_javascript("storeError(value)", descriptions) == descriptions
+    for error, described in zip(errors, descriptions.values(), strict=True):
         assert isinstance(restore(described), type(error))
     assert describe(chain)["status"] == 429
     assert "in recurse" in described["stack"]
@@ -192,4 +228,110 @@ def test_a_description_has_no_credentials() -> None:
         headers={"Authorization": f"Basic {secret}", "Set-Cookie": secret, "X-Api-Key": secret},
         settings={1: 2, "password": secret},
     )
-    assert secret not in json.dumps(describe(wrapped(RuntimeError(f"sent Bearer {secret}"), error)))
+    vars(error).update(output=f"Bearer {secret}".encode(), secret=secret.encode(), login=Login("ada", secret))
+    outer = wrapped(RuntimeError(f"sent Bearer {secret}"), error)
+    described = describe(outer)
+    assert secret not in readable(described)
+    copy: Any = restore(described)
+    assert (str(copy), str(outer), copy.__cause__.output) == ("sent Bearer ***", "sent Bearer ***", b"Bearer ***")
+    assert (vars(error)["api_key"], copy.__cause__.login.user, copy.__cause__.settings[1]) == (secret, "ada", 2)
+    for part in (copy.__cause__.api_key, copy.__cause__.secret, copy.__cause__.login.password):
+        for use in (str, len, lambda part: part == secret, lambda part: part.startswith("hunter")):
+            with pytest.raises(MeshError, match=r"ERR_UNREPRESENTABLE: .* is a secret"):
+                use(part)
+
+
+def noise(length: int) -> str:
+    return random.Random(length).randbytes(length // 2).hex()
+
+
+def stored(error: BaseException) -> Any:
+    return restore(in_javascript("storeError(value)", {"error": describe(error)})["error"])
+
+
+def test_a_large_output_is_stored_whole() -> None:
+    log = "".join(f"tests/test_orders.py::test_total[{number}] PASSED\n" for number in range(5000))
+    for output in (log, log.encode(), "." * 3_000_000, noise(36_000)):
+        error = subprocess.CalledProcessError(1, ["pytest"], output, "1 failed")
+        copy = stored(wrapped(RuntimeError("tests"), error)).__cause__
+        assert (copy.stdout == output, error.stdout == output, copy.stderr) == (True, True, "1 failed")
+
+
+def test_an_output_that_is_too_large_loses_its_middle_in_every_attempt(caplog: pytest.LogCaptureFixture) -> None:
+    error = Busy(status_code=429, output=f"start{noise(500_000)}1 failed", rows=[noise(n) for n in range(500, 900)])
+    copy = stored(error)
+    assert (copy.output, copy.status_code) == (vars(error)["output"], 429)
+    assert re.fullmatch(r"start\w{10000,}\n.* too large to store .*\n\w{10000,}1 failed", copy.output)
+    assert caplog.messages == ["A Busy is too large to store, so it was shortened."]
+    with pytest.raises(MeshError, match="is too large"):
+        len(copy.rows)
+    message = ValueError(noise(500_000))
+    assert (str(stored(message)), type(stored(message))) == (str(message), ValueError)
+
+
+def test_an_earlier_exception_is_not_shortened_for_a_later_one() -> None:
+    earlier, later = ValueError(noise(36_000)), ValueError(noise(36_002))
+    later.__context__ = earlier
+    assert (str(stored(later)), str(earlier)) == (noise(36_002), noise(36_000))
+
+
+def test_a_live_object_is_not_mistaken_for_a_value() -> None:
+    lock = threading.Lock()
+    copy = replayed(replayed(Busy(status_code=400, held={"lock": lock, "errors": [KeyError(1.0)], "names": ()})))
+    assert (repr(copy.held["errors"]), copy.held["names"]) == ("[KeyError(1.0)]", ())
+    assert (f"{copy.held['lock']}", bool(copy.held["lock"])) == ("<a live lock, not stored>", True)
+    assert not hasattr(copy.held["lock"], "other")
+    with pytest.raises(MeshError, match=r"ERR_UNREPRESENTABLE: .* Catch the exception inside the step"):
+        getattr(copy.held["lock"], "locked", None)
+
+
+def test_notes_contexts_chains_and_groups_are_whole() -> None:
+    group = getattr(builtins, "ExceptionGroup", None) or importlib.import_module("exceptiongroup").ExceptionGroup
+    chain: Exception = KeyError(*range(20))
+    for number in range(50):
+        chain = wrapped(ValueError(number), chain)
+    error = wrapped(group("all", [Busy(status_code=500 + n % 3, item=n) for n in range(200)]), chain)
+    error.__context__, vars(error)["__notes__"] = asyncio.CancelledError(), ["first", "second"]
+    copy = stored(error)
+    assert [one.item for one in copy.exceptions] == list(range(200))
+    assert (copy.__notes__, type(copy.__context__)) == (["first", "second"], asyncio.CancelledError)
+    for _ in range(51):
+        copy = copy.__cause__
+    assert (copy.args, copy.__cause__, hasattr(copy, "__notes__")) == (tuple(range(20)), None, False)
+
+
+def test_a_copy_has_the_traceback_of_the_step() -> None:
+    copy = replayed(caught(lambda: json.loads("{")))
+    assert not hasattr(copy, "__notes__")
+    assert "in <lambda> (in an earlier attempt)\n    copy = replayed(" in "".join(traceback.format_exception(copy))
+
+
+def test_an_error_that_0_4_0_has_stored_is_restored() -> None:
+    attributes = {
+        "status_code": ["value", 429],
+        "source": None,
+        "reason": ["error", {"classes": ["builtins:KeyError"]}],
+    }
+    python = {"classes": [f"{__name__}:Busy"], "text": "later", "args": [["value", "later"]], "attributes": attributes}
+    copy: Any = restore({"name": "Busy", "message": "later", "python": json.dumps(python)})
+    assert (type(copy), str(copy), copy.status_code, copy.source) == (Busy, "later", 429, None)
+    assert type(copy.reason) is KeyError
+
+
+def test_a_handler_catches_the_same_error_after_a_resume(pool: Pool) -> None:
+    seen = []
+
+    def fail() -> None:
+        raise subprocess.CalledProcessError(1, "test", noise(14_000), noise(200_000))
+
+    def run(_: None, job: Job) -> None:
+        try:
+            job.step("test", fail)
+        except subprocess.CalledProcessError as error:
+            seen.append((type(error), str(error), error.args, error.stdout, error.stderr))
+        job.wait_for("go")
+
+    pool.start(run)
+    pool.parked(id := pool.submit())
+    pool.notify(id, "go", None)
+    assert (pool.finished(id)["state"], len(seen), len(set(seen))) == ("succeeded", 2, 1)

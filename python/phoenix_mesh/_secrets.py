@@ -1,0 +1,53 @@
+"""Recognises credentials in an exception, which the voters would store and the dashboard would show."""
+
+import re
+from typing import Any, AnyStr
+
+MASK = "***"
+
+_SECRET = r"(?:api[-_]?key|token|secret|password|passwd|credentials?|signature|authorization|cookie)"
+_NAME = re.compile(rf"(?:{_SECRET}|(?:secret|access|private)[-_]?key)$", re.IGNORECASE)
+_HEADER = re.compile(r"(?!.*rate-?limit).*(?:auth|cookie|token|key|secret|session|sign|credential|pass|jwt)", re.I)
+_TEXT = re.compile(
+    rf"(://)[^/\s@'\"]+(?=@)|([?&](?:[\w-]{{0,32}}{_SECRET}|key|sig)=)[^&\s'\"]+|(\bBearer )[\w.~+/=-]{{8,}}",
+    re.IGNORECASE,
+)
+
+
+def is_secret_name(name: object) -> bool:
+    return isinstance(name, str) and _NAME.search(name) is not None
+
+
+def is_secret_header(name: str) -> bool:
+    return _HEADER.match(name) is not None
+
+
+def masked(text: AnyStr) -> AnyStr:
+    """The text without the passwords and keys of URLs, and without bearer tokens."""
+    if isinstance(text, bytes):
+        return masked(text.decode("latin-1")).encode("latin-1")
+    # The search is slow, and most texts need none.
+    if "://" not in text and "=" not in text and "bearer " not in text.lower():
+        return text
+    return _TEXT.sub(lambda match: f"{match[1] or match[2] or match[3]}{MASK}", text)
+
+
+def clean(text: str, chars: int | None = None) -> str:
+    """The start of the masked text, as valid Unicode."""
+    # The cut comes last, because it could separate a password from the "@" that marks it.
+    return masked(text[: chars and chars + 4096])[:chars].encode(errors="replace").decode()
+
+
+def redacted(data: Any, name: str = "", replacement: Any = MASK) -> Any:
+    """JSON in which each text is masked, and replaced if its name is that of a secret."""
+    if isinstance(data, str):
+        return replacement if data and is_secret_name(name) else clean(data)
+    if isinstance(data, list):
+        is_pair = len(data) == 2 and isinstance(data[0], str)
+        return [redacted(one, data[0] if is_pair and at else name, replacement) for at, one in enumerate(data)]
+    if not isinstance(data, dict):
+        return data
+    # The stored form of a value, such as bytes, cannot be read with a replacement for its text.
+    if "$py" in data and isinstance(data.get("value"), str) and is_secret_name(name):
+        return replacement
+    return {key: redacted(one, name if key == "value" else key, replacement) for key, one in data.items()}
