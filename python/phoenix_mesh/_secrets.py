@@ -8,9 +8,11 @@ MASK = "***"
 _SECRET = r"(?:api[-_]?key|token|secret|password|passwd|credentials?|signature|authorization|cookie)"
 _NAME = re.compile(rf"(?:{_SECRET}|(?:secret|access|private)[-_]?key)$", re.IGNORECASE)
 _HEADER = re.compile(r"(?!.*rate-?limit).*(?:auth|cookie|token|key|secret|session|sign|credential|pass|jwt)", re.I)
-_TEXT = re.compile(
-    rf"(://)[^/\s@'\"]+(?=@)|([?&](?:[\w-]{{0,32}}{_SECRET}|key|sig)=)[^&\s'\"]+|(\bBearer )[\w.~+/=-]{{8,}}",
-    re.IGNORECASE,
+# Each starts with fixed characters, which makes the search in a long output fast.
+_TEXTS = (
+    re.compile(r"(://)[^/\s@'\"]+(?=@)"),
+    re.compile(rf"([?&](?i:[\w-]{{0,32}}{_SECRET}|key|sig)=)[^&\s'\"]+"),
+    re.compile(r"([Bb](?<!\w.)(?i:earer) )[\w.~+/=-]{8,}"),
 )
 
 
@@ -26,10 +28,9 @@ def masked(text: AnyStr) -> AnyStr:
     """The text without the passwords and keys of URLs, and without bearer tokens."""
     if isinstance(text, bytes):
         return masked(text.decode("latin-1")).encode("latin-1")
-    # The search is slow, and most texts need none.
-    if "://" not in text and "=" not in text and "bearer " not in text.lower():
-        return text
-    return _TEXT.sub(lambda match: f"{match[1] or match[2] or match[3]}{MASK}", text)
+    for pattern in _TEXTS:
+        text = pattern.sub(rf"\1{MASK}", text)
+    return text
 
 
 def clean(text: str, chars: int | None = None) -> str:

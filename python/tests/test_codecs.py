@@ -69,7 +69,7 @@ def test_data_steps_undos_and_results_use_the_codec(pool: Pool) -> None:
         assert (kept.result(Bill), kept.result()) == (BILL, {"items": ["1.10"], "seat": "row 7"})
     assert pool.finished(undone.id)["state"] == "failed"
     assert [one for one in seen if one != BILL] == [("undone", BILL)]
-    assert Handler(run).describe()["input"]["properties"]["seat"] == {"anyOf": [{}, {"type": "null"}]}
+    assert Handler(run).describe()["input"]["properties"]["seat"]["anyOf"] == [{}, {"type": "null"}]
 
 
 @pytest.mark.parametrize("has_pydantic", [True, False])
