@@ -76,7 +76,7 @@ class TemporaryNode:
 
         threading.Thread(target=self._context().run, args=(run,), daemon=True).start()
         try:
-            for _ in self._until_hosted(worker, ended):
+            for _ in _until_serving(worker, ended):
                 time.sleep(_POLL_SECONDS)
         finally:
             if not ended.done():
@@ -90,7 +90,7 @@ class TemporaryNode:
         worker = copy.copy(worker)
         ended = self._context().run(asyncio.create_task, worker.serve())
         try:
-            for _ in self._until_hosted(worker, ended):
+            for _ in _until_serving(worker, ended):
                 await asyncio.sleep(_POLL_SECONDS)
             async with AsyncMesh(self.url) as mesh:
                 yield mesh
@@ -103,19 +103,16 @@ class TemporaryNode:
         context.run(_TestGateway.of_handler.set, self._gateway)
         return context
 
-    def _until_hosted(self, worker: Worker, ended: "Future[None] | asyncio.Task[None]") -> Iterator[None]:
-        """Yields whenever the caller should pause. Raises the error of a worker that cannot start."""
-        deadline = time.monotonic() + _PATIENCE_SECONDS
-        with self._gateway.client() as client:
-            while True:
-                yield
-                if ended.done():
-                    ended.result()
-                    return
-                if worker._agent in client.get("/agents").json().get("agents", ()):
-                    return
-                if time.monotonic() > deadline:
-                    raise MeshTimeout("ERR_TIMEOUT", f'Agent "{worker._agent}" has not started to serve.')
+
+def _until_serving(worker: Worker, ended: "Future[None] | asyncio.Task[None]") -> Iterator[None]:
+    """Yields whenever the caller should pause. Raises the error of a worker that cannot start."""
+    deadline = time.monotonic() + _PATIENCE_SECONDS
+    while (serving := worker._serving) is None or not serving._pulls.has_served:
+        if ended.done():
+            return ended.result()
+        if time.monotonic() > deadline:
+            raise MeshTimeout("ERR_TIMEOUT", f'Agent "{worker._settings.agent}" has not started to serve.')
+        yield
 
 
 def _stop_at_once(worker: Worker) -> None:

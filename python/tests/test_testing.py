@@ -33,6 +33,10 @@ def relay(name, job):
 async def on_loop(name, job):
     return [id(asyncio.get_running_loop()) % 2**40, await shared_async.request("writer", name, type="greet")]
 
+@worker.subscribe("orders")
+def order(data, job):
+    shared.publish("confirmed", data)
+
 @worker.handler
 def outlive(data, job):
     def late():
@@ -52,6 +56,9 @@ from app import *
 @pytest.mark.parametrize("name", ["Ada", "Zoë"])
 def test_each_test_has_an_empty_mesh(mesh_node, name):
     mesh = mesh_node.serve(worker)
+    with mesh.subscribe("confirmed", timeout=60) as confirmed:
+        mesh.publish("orders", name)
+        assert next(confirmed).data == name
     assert mesh.request("writer", name, type="greet") == f"Dear {name}"
     assert mesh.submit("writer", name, type="relay", id="same").result(timeout=60) == [f"Dear {name}"] * 2
     assert mesh.jobs.limit(resource="tokens", rate=5)
