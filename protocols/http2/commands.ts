@@ -40,9 +40,19 @@ const COMMAND = f.variant('op', {
     undo: FLAG,
     inputs: f.optional(f.name(256))
   }),
-  child: f.map({ ...NEW_CALL, name: f.string, agent: f.string, query: f.optional(f.string), timeout: MS, ...DATA }),
+  child: f.map({
+    ...NEW_CALL,
+    name: f.string,
+    agent: f.string,
+    query: f.optional(f.string),
+    timeout: MS,
+    traceparent: f.optional(f.string),
+    tracestate: f.optional(f.string),
+    ...DATA
+  }),
   sleep: f.map({ ...NEW_CALL, name: f.string, ...TIME }),
   wait: f.map({ ...NEW_CALL, names: f.list(f.string), ...TIME }),
+  /** The frame no longer awaits the call. */
   drop: f.map({ ...PLACE, call: CALL }),
   progress: f.map({ ...PLACE, ...DATA }),
   used: f.map({ ...PLACE, amounts: AMOUNTS }),

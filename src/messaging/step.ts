@@ -144,6 +144,8 @@ export class Step {
   /** Takes the result of a call of its function that has timed out. */
   onTimeout: ((result: Promise<unknown>) => void) | undefined
   timing: CallTiming | undefined
+  /** Set for the step or child of a handler outside this node. */
+  cancellable: Cancellable | undefined
   retries = 0
   /** How often its function has failed before the current call, also in earlier attempts. */
   failedCalls = 0
@@ -306,6 +308,12 @@ export function failedAtOf(error: unknown): number | undefined {
  * made before the handler had its latest outcome.
  */
 export type CallTiming = 'timed' | 'crossed'
+
+/** A call that its handler may stop waiting for. */
+export interface Cancellable {
+  /** Set by a runner that stores the cancellation. `isCrossed` says that it came before the handler's latest outcome. */
+  onCancelled?: ((isCrossed: boolean) => void) | undefined
+}
 
 export interface ChildCall {
   readonly agent: string

@@ -64,7 +64,7 @@ const NO_NOTIFICATIONS =
   "ctx.waitFor() works only in a replicated job, or in the task of an idempotent operation. Send the message with durable: 'replicated'."
 
 /** What the adapter of a handler knows about a call, beside its arguments. */
-export type CallFacts = Partial<Pick<Step, 'forgetsErrors' | 'inputs' | 'interest' | 'timing'>>
+export type CallFacts = Partial<Pick<Step, 'cancellable' | 'forgetsErrors' | 'inputs' | 'interest' | 'timing'>>
 
 export class Steps {
   readonly #item: WorkItem
@@ -149,6 +149,7 @@ export class Steps {
     const step = this.#root.next(name, facts?.timing)
     step.interest = facts?.interest
     step.timing = facts?.timing
+    step.cancellable = facts?.cancellable
     step.inputs = facts?.inputs
     step.forgetsErrors = facts?.forgetsErrors ?? false
     return step

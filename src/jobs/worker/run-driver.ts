@@ -194,7 +194,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   }
 
   #call(call: LiveCall): Promise<unknown> {
-    const { expiry, stop } = call.spec
+    const { expiry, stop, cancellable } = call.spec
+    if (cancellable) cancellable.onCancelled = (isCrossed) => this.send({ kind: 'cancelled', call, isCrossed })
     stop?.addEventListener('abort', (call.onStop = () => this.#acted({ kind: 'stopped', call, error: stop.reason })))
     expiry?.addEventListener(
       'abort',

@@ -16,7 +16,7 @@ import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import type { CallInterest, OpenWait } from '../../../messaging/call-interest.ts'
 import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
-import { type CallTiming, Step, type StepContext } from '../../../messaging/step.ts'
+import { type CallTiming, type Cancellable, Step, type StepContext } from '../../../messaging/step.ts'
 import { childOptionsOf, dataIn, dataMemberOf, describedError, membersOf } from './worker-values.ts'
 
 type CallCommand = CommandOf<'step' | 'child' | 'sleep' | 'wait'>
@@ -53,7 +53,7 @@ interface Frame {
   last?: number
 }
 
-interface Call {
+interface Call extends Cancellable {
   readonly id: number
   readonly hasUndo: boolean
   readonly outer?: Call | undefined
@@ -228,7 +228,7 @@ export class RemoteHandler {
     const { end, expire, context: step } = frame.entry!
     const { op } = command
     if ((op === 'return' || ENDS.has(op)) && command.after !== frame.last) this.#components.job?.steps?.crossed()
-    if (op === 'drop') this.#waits.get(command.call)?.release()
+    if (op === 'drop') this.#drop(command, frame)
     else if (op === 'progress') context.progress(dataIn(command))
     else if (op === 'used') step?.used?.(command.amounts)
     else if (op === 'working') context.working()
@@ -239,6 +239,11 @@ export class RemoteHandler {
     else if (op === 'postpone' || op === 'nak') context[op](command.ms!)
     else void this.#call(command, frame)
     this.#hasVerdict ||= op === 'term' || op === 'postpone' || op === 'nak'
+  }
+
+  #drop({ call, after }: CommandOf<'drop'>, frame: Frame): void {
+    this.#waits.get(call)?.release()
+    this.#calls.get(call)?.onCancelled?.(after !== frame.last)
   }
 
   #throw({ error: members, causes = [], final }: CommandOf<'throw'>, frame: Frame): void {
@@ -281,6 +286,9 @@ export class RemoteHandler {
       event = { kind: 'error', call: id, ...members }
     }
     call.state = 'ended'
+    // The worker has reacted to the previous outcome, so it can no longer cancel that call.
+    const previous = this.#calls.get(frame.last ?? 0)
+    if (previous !== undefined) previous.onCancelled = undefined
     frame.last = id
     this.#waits.delete(id)
     // A command that follows the outcome shows that the worker has had it from another gateway.
@@ -306,12 +314,13 @@ export class RemoteHandler {
         return timeout === undefined ? result.then() : result
       }
       const inputs = command.inputs === undefined ? undefined : digestOf(JSON.stringify([name, command.inputs]))
-      return steps.step(name, work, { retries, timeout, uses, undo }, { inputs, timing })
+      return steps.step(name, work, { retries, timeout, uses, undo }, { inputs, timing, cancellable: call })
     }
     if (command.op === 'child') {
-      const { name, agent, query = '', timeout } = command
+      const { name, agent, query = '', timeout, traceparent, tracestate } = command
+      const trace = traceparent !== undefined && { trace: { traceparent, ...(tracestate && { tracestate }) } }
       const options = childOptionsOf(parseQuery(`?${query}`, PARAMETERS.child))
-      return steps.child(name, agent, dataIn(command), { ...options, timeout }, { timing })
+      return steps.child(name, agent, dataIn(command), { ...options, ...trace, timeout }, { timing, cancellable: call })
     }
     const time = command.until === undefined ? command.ms : new Date(command.until)
     const { outcome, interest }: OpenWait =

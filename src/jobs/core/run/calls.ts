@@ -87,6 +87,17 @@ export interface Abort {
   readonly error: MeshError
 }
 
+/** A caller has stopped waiting for a step or child. */
+export interface Cancellation {
+  readonly call: Call
+  /** The caller had made this many calls, and had the outcomes below the position `seen`. */
+  readonly ordinal: number
+  readonly seen: number
+  readonly isCrossed: boolean
+  /** It is no reaction to an outcome. */
+  readonly isTimed: boolean
+}
+
 /** One call of `ctx.step()`, `ctx.child()` or a wait, from its start until its caller has the outcome. */
 export class Call {
   readonly spec: CallSpec

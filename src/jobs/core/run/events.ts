@@ -8,7 +8,7 @@ import type {
   StoredNotification,
   StoredStep
 } from '../../../../protocols/replicated-jobs/messages.ts'
-import type { Abort, Call, Result } from './calls.ts'
+import type { Abort, Call, Cancellation, Result } from './calls.ts'
 import type { Entry } from './journal.ts'
 import type { Order, Turn } from './order.ts'
 import type { CallSpec, Meter } from './ports.ts'
@@ -83,6 +83,9 @@ export type RunEvent =
   | { kind: 'replay-ended' | 'final-error'; error: unknown }
   | { kind: 'blamed'; name: string }
   /** The handler, or the function of the step `within`, is ending without having had its latest outcome. */
+  /** A handler outside this node has cancelled its wait for a step or child, perhaps before it had its latest outcome. */
+  | { kind: 'cancelled'; call: Call; isCrossed: boolean }
+  | { kind: 'note-cancellation'; cancellation: Cancellation }
   | { kind: 'crossed'; within: CallSpec | undefined }
   // From the leader.
   | { kind: 'loaded'; entries: readonly (StoredStep | undefined)[]; reply: StepsReply; askedAt: number }

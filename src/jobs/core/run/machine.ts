@@ -4,6 +4,7 @@ import { RemoteError } from '../../../../protocols/errors.ts'
 import type { AwaitedEvents, StepsReply } from '../../../../protocols/replicated-jobs/messages.ts'
 import { Admission } from './admission.ts'
 import type { Call } from './calls.ts'
+import { Cancellations } from './cancellations.ts'
 import { Delivery } from './delivery.ts'
 import { Ending } from './ending.ts'
 import type { RunEffect, RunEvent } from './events.ts'
@@ -29,6 +30,7 @@ type EventOf<K extends Kind> = Extract<RunEvent, { kind: K }>
 const NEEDS_JOURNAL: ReadonlySet<Kind> = new Set([
   'admit',
   'continue',
+  'note-cancellation',
   'produced',
   'late-returned',
   'won',
@@ -62,6 +64,7 @@ export class RunMachine {
   readonly #execution: Execution
   readonly #undo: Undo
   readonly #admission: Admission
+  readonly #cancellations: Cancellations
   readonly #held: RunEvent[] = []
   /** Results that came while a wait was ending, with the leader's time. Their steps still count as running. */
   #heldResults: { readonly event: EventOf<'produced'>; readonly at: number }[] | undefined
@@ -76,6 +79,7 @@ export class RunMachine {
     const requests = new Requests(run, recorder)
     const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder, slowReplays)))
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
+    this.#cancellations = new Cancellations(run, turns, recorder, slowReplays)
     const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery, slowReplays))
     const late = (this.#late = new LateValues(run, recorder))
     const execution = (this.#execution = new Execution(
@@ -203,6 +207,10 @@ export class RunMachine {
       case 'stopped':
         this.#delivery.stop(event.call, event.error)
         return this.#waitFlow.review()
+      case 'cancelled':
+        return this.#cancellations.onCancelled(event.call, event.isCrossed)
+      case 'note-cancellation':
+        return this.#cancellations.note(event.cancellation)
       case 'won':
         return this.#delivery.onWon(event.call, event.races)
       case 'timed-out':

@@ -10,6 +10,9 @@ export const PATIENCE_MS = 60_000
 const OVERDUE_MS = 1_000
 const MAX_RIVAL_CHARS = 16_000
 
+/** Ends the name of a race that stands for the cancellation of a call. Its ordinal is that of the next call. */
+export const CANCELLED = ' (cancelled)'
+
 /** A place in an order. It is a class to keep it short-lived: see "Allocation" in `README.md`. */
 export class Turn<Call> implements Due {
   /** The position of its outcome. */
@@ -98,6 +101,16 @@ export class Order<Call> {
     this.#called.add(idOf(name, ordinal))
   }
 
+  /** The caller has repeated the cancellation with this name, or has made it for the first time. */
+  cancelled(name: string): void {
+    this.#called.add(lineOf(name))
+  }
+
+  /** Whether a stored race keeps back the outcome at this position. */
+  holdsBack(position: number): boolean {
+    return (this.#holds.first?.at ?? Number.POSITIVE_INFINITY) <= position
+  }
+
   iterationEnded(): void {
     this.#isCalling = false
     this.round++
@@ -142,7 +155,8 @@ export class Order<Call> {
   /** Whether the call of the race has begun, and so have those that began before it. */
   hasReached({ name, details: { ordinal, byteTypes } }: Entry): boolean {
     const hasBegun = (rival: string): boolean => rival === '' || rival.length >= SHOWN_CHARS || this.#called.has(rival)
-    return ordinal < this.calls && this.#called.has(idOf(name, ordinal)) && byteTypes.split('\n').every(hasBegun)
+    const hasNumber = ordinal < this.calls || name.endsWith(CANCELLED)
+    return hasNumber && this.#called.has(idOf(name, ordinal)) && byteTypes.split('\n').every(hasBegun)
   }
 
   hasRace(name: string, ordinal: number): boolean {

@@ -9,8 +9,9 @@ import {
   type StoredStep,
   type Value
 } from '../../../../protocols/replicated-jobs/messages.ts'
-import type { Call, Scope } from './calls.ts'
+import type { Call, Cancellation, Scope } from './calls.ts'
 import type { Entry, NoteKey } from './journal.ts'
+import { CANCELLED } from './order.ts'
 import type { Run } from './run.ts'
 import type { RetryCause } from './scope-history.ts'
 
@@ -64,6 +65,14 @@ export class Recorder {
         ? ''
         : scope.order.listRivals([...rivals, ...(seen < call.seen ? [call.follows!.spec.name] : [])])
     this.#decide(this.#fact(scope.key!, spec.name, Math.ceil(ms), { kind: 'race', seen, ordinal, byteTypes }))
+  }
+
+  cancellation({ call, ordinal, seen, isCrossed }: Cancellation, name: string, ms: number): void {
+    const { scope } = call
+    const rivals = [...new Set(scope.open).add(call)].filter((one) => one.kind === 'step' && one.ordinal < ordinal)
+    const names = rivals.flatMap(({ spec, isOrphan }) => (isOrphan ? [] : [spec.name]))
+    const byteTypes = isCrossed ? '' : scope.order.listRivals(names)
+    this.#decide(this.#fact(scope.key!, name, Math.ceil(ms), { kind: 'race', seen, ordinal, byteTypes }))
   }
 
   note(key: NoteKey, { spec, kind }: Call, details: Partial<StepDetails>, isDecision = true, value?: unknown): void {
@@ -232,12 +241,18 @@ export class Recorder {
     const pending = new Set(
       open.filter(({ spec }) => spec.interest!.isWanted || !spec.interest!.isRaced).map(({ key }) => key)
     )
-    return scope.planRetry(
+    const plan = scope.planRetry(
       journal,
       scope.endedBy ? new Set(scope.open).add(scope.endedBy) : scope.open,
       finality.finalBelow(scope.name, (key) => pending.has(key)),
       cause
     )
+    // No call depends on these cancellations, and a caller that has failed for them would only fail again.
+    for (const { name, position, details } of scope.key === undefined ? [] : journal.racesIn(scope.key)) {
+      const isLast = name.endsWith(CANCELLED) && position >= journal.loaded && details.ordinal === scope.order.calls
+      if (isLast && !plan.retried.includes(position)) plan.retried.push(position)
+    }
+    return plan
   }
 
   /** The number of entries since the call began, or 0 if its caller has got no other outcome among them. */

@@ -102,6 +102,11 @@ export class SlowReplays {
     return false
   }
 
+  /** A timer has made the caller cancel a call whose outcome an earlier attempt has had. */
+  onCancelled(call: Call, outcome: Entry): void {
+    if (this.#isWatched) this.#onOvertaken(outcome, this.#run.mayMove(call))
+  }
+
   // ---- the end of a wait or of a caller ----------------------------------------------------------------------------
 
   /** A wait is about to end. Returns whether the replay starts again instead, which it does only if no step is open. */
