@@ -3,24 +3,30 @@
 import asyncio
 import contextlib
 import contextvars
-import itertools
 import queue
 import threading
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from . import _thrown
 from ._awaited import MustAwait
 from ._channel import Channel, Command, log
 from ._logs import FailureLog
-from ._loop import Quiet, is_gathering, timer_contexts
+from ._loop import Quiet, are_timers_watched, is_gathering
 from ._slots import Slots
 from .errors import MeshError
 
+if TYPE_CHECKING:
+    from ._closures import Closure
+
 # How long a thread has for its next call, before the gateway goes on without it.
 _THREAD_REACTION_SECONDS = 0.003
+# How long a function may hold its caller's thread after its timeout, before the job goes on in another thread.
+_OVERDUE_SECONDS = 0.5
+# How often a job that stays for its timers checks whether they are over.
+_BUSY_SECONDS = 2
 
 Event = dict[str, Any]
 
@@ -29,7 +35,7 @@ class Interrupted(asyncio.CancelledError):
     """Unwinds a handler whose attempt is over. Like any cancellation, it passes `except Exception`."""
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Frame:
     """One call of the handler, of a step's function or of an undo."""
 
@@ -37,8 +43,14 @@ class Frame:
     id: str
     call: "Call | None" = None
     idempotency_key: str | None = None
-    cancelled: threading.Event = field(default_factory=threading.Event)
+    is_cancelled: bool = False
+    cancellation: threading.Event | None = None
     task: asyncio.Task[Any] | None = None
+    """The task that runs it, or that awaits what its function has returned in a thread."""
+    has_begun: bool = False
+    is_unwinding: bool = False
+    is_overdue: bool = False
+    """Its timeout has passed, and it runs in the thread of its caller."""
     thread: int | None = None
     after: int | None = None
     """The call whose outcome it has had last."""
@@ -50,33 +62,69 @@ class Frame:
     inner: "Frame | None" = None
     """The latest step for which its own thread has waited."""
     older_threads: frozenset[threading.Thread] = frozenset()
+    timers: list[tuple[asyncio.Handle, float]] = field(default_factory=list)
+    """The asyncio timers that its code has started, with their times. Some may be over."""
+    most_timers: int = 8
+
+    @property
+    def cancelled(self) -> threading.Event:
+        """Any thread may read this. Few handlers do, so the event is made on demand."""
+        with _LOCK:
+            if self.cancellation is None:
+                self.cancellation = threading.Event()
+            if self.is_cancelled:
+                self.cancellation.set()
+            return self.cancellation
+
+    def set_cancelled(self) -> None:
+        self.is_cancelled = True
+        if self.cancellation is not None:
+            self.cancellation.set()
+
+    def has_timers(self) -> bool:
+        now = self.attempt.loop.time()
+        self.timers = [(timer, time) for timer, time in self.timers if time > now and not timer.cancelled()]
+        self.most_timers = 8 + 2 * len(self.timers)
+        return bool(self.timers)
 
     @property
     def is_undo(self) -> bool:
         return self.id.endswith(".undo")
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Call:
     """A step, child or wait. A thread gets its events in `inbox`, and a task its outcome in `future`."""
 
     frame: Frame
     members: dict[str, Any]
     data: bytes = b""
-    function: Callable[[], Any] | None = None
-    undo: Callable[[Any], Any] | None = None
+    function: "Closure | None" = None
+    undo: "Closure | None" = None
     context: contextvars.Context = field(default_factory=contextvars.copy_context)
     inbox: "queue.SimpleQueue[Event | Frame] | None" = None
     future: "asyncio.Future[Event] | None" = None
     is_branch: bool = False
     """It was made by another task or thread than that of its frame."""
     id: int = 0
+    is_abandoned: bool = False
+    """Its job has gone on without the caller's thread, which must not handle the timeout a second time."""
     thrown: BaseException | None = None
     returned: list[Any] = field(default_factory=list)
     """The encoded value, once the function of a step with an undo has returned."""
 
 
 FRAME: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoenix_mesh.frame", default=None)
+_LOCK = threading.RLock()
+
+
+def note_timer(timer: asyncio.Handle, time: float, context: contextvars.Context | None) -> None:
+    frame = FRAME.get() if context is None else context.get(FRAME)
+    if frame is not None and not frame.has_ended:
+        if len(frame.timers) >= frame.most_timers:
+            frame.has_timers()
+        frame.timers.append((timer, time))
+        frame.attempt.timer_started()
 
 
 class Misuse(MeshError):
@@ -116,7 +164,7 @@ class Attempt:
         self._has_slot = False
         self._quiet = quiet
         self._failure_log = failure_log
-        self._ids = itertools.count(1)
+        self._last_id = 0
         self._frames: dict[str, Frame] = {}
         self._started: set[str] = set()
         self._open: dict[int, Call] = {}
@@ -128,7 +176,13 @@ class Attempt:
         self._unclaimed: list[Event] = []
         self._leave: str | None = None
         self._is_ending = False
-        self._changed = asyncio.Event()
+        self._has_tasks = False
+        self._was_busy = False
+        self._has_new_timer = False
+        self._busy_check: asyncio.TimerHandle | None = None
+        self._waiter: asyncio.Future[None] | None = None
+        """Resolved when the last frame ends, or if `_awaits_threads`, when the threads have reacted."""
+        self._awaits_threads = False
 
     async def run(self) -> None:
         """Returns once the attempt is over and all its functions have ended."""
@@ -142,12 +196,19 @@ class Attempt:
                 log.error("The attempt of job %r was given up: %s", self.pulled["event"]["id"], error)
             finally:
                 self._stop()
-            await self._until(lambda: not self._frames)
+            # The job may need the slot to go on without the thread.
+            if self._abandon_threads():
+                self._release_slot()
+            await self._frames_ended()
             for late in end.get("undo", []):
                 await self._undo_unstored(late)
         finally:
-            if self._has_slot:
-                self._slots.release()
+            self._release_slot()
+
+    def _release_slot(self) -> None:
+        if self._has_slot:
+            self._has_slot = False
+            self._slots.release()
 
     def leave(self, how: str) -> None:
         self._leave = how
@@ -175,9 +236,26 @@ class Attempt:
     def send(self, frame: Frame, members: Event, data: bytes = b"") -> None:
         if self.is_over:
             return
-        self._is_ending |= members["op"] in ("postpone", "nak", "term")
-        place = {"frame": frame.id} | ({"after": frame.after} if frame.after else {})
-        self.channel.send(Command({key: one for key, one in members.items() if one is not None} | place, data))
+        members = {key: one for key, one in members.items() if one is not None}
+        members["frame"] = frame.id
+        if frame.after:
+            members["after"] = frame.after
+        self.channel.send(Command(members, data))
+
+    def end_with(self, frame: Frame, verdict: Event, caller: "asyncio.Task[Any] | int") -> None:
+        """`caller` is the task or thread that raises `Interrupted` now."""
+        self._is_ending = True
+        self.send(frame, verdict)
+        if caller != (frame.task or frame.thread):
+            self._unwind(frame)
+
+    def _unwind(self, frame: Frame) -> None:
+        """One of its branches is interrupted. A task group or an unread future would hide that from the frame."""
+        if frame.task is None:
+            frame.set_cancelled()
+        elif not frame.is_unwinding and not frame.has_ended:
+            frame.is_unwinding = True
+            frame.task.cancel()
 
     def begin(self, call: Call) -> None:
         frame = call.frame
@@ -190,7 +268,7 @@ class Attempt:
             if event["name"] in call.members.get("names", ()):
                 self._unclaimed.remove(event)
                 return self._deliver(call, event)
-        call.id = next(self._ids)
+        call.id = self._last_id = self._last_id + 1
         self._open[call.id] = call
         if call.members["op"] in ("sleep", "wait"):
             self._waits[call.id] = call
@@ -201,11 +279,16 @@ class Attempt:
         call.data = b""
 
     def drop(self, call: Call) -> None:
-        """Its caller was cancelled. A step or child goes on, because it is paid for, but a wait takes nothing."""
-        if self._waits.pop(call.id, None):
+        """Its caller was cancelled. A wait then takes nothing, but a step or child goes on, because it is paid for."""
+        if call.members["op"] in ("step", "child"):
+            # The gateway stores the cancellation, so that a replay gives the outcome to nobody either.
+            is_news = call.id > 0 and not call.frame.is_cancelled and not call.frame.has_ended
+        else:
+            is_news = self._waits.pop(call.id, None) is not None
+            if call.future is not None and call.future.done() and not call.future.cancelled():
+                self._pass_on(call.future.result())
+        if is_news and not self._is_ending:
             self.send(call.frame, {"op": "drop", "call": call.id})
-        elif call.future is not None and call.future.done() and not call.future.cancelled():
-            self._pass_on(call.future.result())
 
     def end_frame(self, frame: Frame, data: bytes | None, error: BaseException | None) -> None:
         frame.has_ended = True
@@ -219,13 +302,15 @@ class Attempt:
             assert error is not None
             self.send(frame, {"op": "throw", **self._describe(frame, error)})
         self._frames.pop(frame.id, None)
-        self._changed.set()
+        frame.timers.clear()
+        if not self._frames:
+            self._wake()
         # The thread of a step goes on to wait for the step's outcome.
         self.thread_reacted(frame.thread != self.thread)
 
     def _describe(self, frame: Frame, error: BaseException) -> Event:
         is_cancellation = isinstance(error, asyncio.CancelledError)
-        if self.is_over or (is_cancellation and (self._is_ending or frame.cancelled.is_set())):
+        if self.is_over or (is_cancellation and (self._is_ending or frame.is_cancelled)):
             return {}
         is_final = isinstance(error, Unstorable | Misuse)
         if isinstance(error, Unstorable) and error.__cause__ is not None:
@@ -268,47 +353,72 @@ class Attempt:
         return Command({"op": "used", **place, "amounts": {}})
 
     def state(self) -> Event:
-        for frame in self._reacting:
-            frame.is_reacting = False
-        self._reacting.clear()
-        return {"busy": self._is_busy()} | ({"leave": self._leave} if self._leave else {})
+        if self._reacting:
+            for frame in self._reacting:
+                frame.is_reacting = False
+            self._reacting.clear()
+        is_busy = self._was_busy = bool(self._waits) and self._is_busy()
+        if is_busy and self._busy_check is None:
+            self._check_busy_later()
+        return {"busy": is_busy, "leave": self._leave} if self._leave else {"busy": is_busy}
 
     def _is_busy(self) -> bool:
         """Whether a wait may be in a race with something that is not stored, which leaving the worker would lose."""
-        if not self._waits:
+        waits = self._waits.values()
+        if branches := [call for call in waits if call.is_branch]:
+            counts = Counter(call.frame for call in waits)
+            for call in branches:
+                if call.future is None or (counts[call.frame] == 1 and not is_gathering(call.frame.task)):
+                    return True
+        if all(call.future is None for call in waits):
             return False
-        counts = Counter(call.frame for call in self._waits.values())
-        for call in self._waits.values():
-            is_alone = counts[call.frame] == 1 and not is_gathering(call.frame.task)
-            if call.is_branch and (call.future is None or is_alone):
-                return True
-        if all(call.future is None for call in self._waits.values()):
-            return False
-        contexts = timer_contexts(self.loop)
-        frames = (context.get(FRAME) for context in contexts or ())
-        return contexts is None or any(one and one.attempt is self and not one.has_ended for one in frames)
+        return not are_timers_watched(self.loop) or any(frame.has_timers() for frame in self._frames.values())
+
+    def timer_started(self) -> None:
+        self._has_new_timer = True
+        if self._waits and not self._was_busy:
+            self._was_busy = True
+            self.channel.flush()
+
+    def _check_busy_later(self) -> None:
+        self._has_new_timer = False
+        self._busy_check = self.loop.call_later(_BUSY_SECONDS, self._check_busy, context=contextvars.Context())
+
+    def _check_busy(self) -> None:
+        """A loop that polls is between two timers now and then."""
+        self._busy_check = None
+        if self._waits and (self._has_new_timer or self._is_busy()):
+            self._check_busy_later()
+        elif self._waits and self._was_busy:
+            self.channel.flush()
 
     # ---- events ------------------------------------------------------------------------------------------------------
 
     async def react(self, events: list[Event]) -> None:
-        needs_slot = any(event["kind"] != "idle" for event in events)
-        if needs_slot and not self._has_slot:
+        if not self._has_slot and any(event["kind"] != "idle" for event in events):
             await self._slots.take_again()
             self._has_slot = True
         # A timer that has just won a race makes its calls first, so that they do not seem to follow these events.
-        await self._quiet.wait()
+        await self._tasks_reacted()
         self.channel.hold()
         self._reacting_threads = 0
         for event in events:
             self._take(event)
-        await self._quiet.wait()
+        await self._tasks_reacted()
         if self._reacting_threads > 0:
-            with contextlib.suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(self._until(lambda: self._reacting_threads <= 0), _THREAD_REACTION_SECONDS)
-            await self._quiet.wait()
-        if events[-1]["kind"] == "idle" and self._has_slot:
-            self._has_slot = False
-            self._slots.release()
+            self._waiter, self._awaits_threads = self.loop.create_future(), True
+            timer = self.loop.call_later(_THREAD_REACTION_SECONDS, self._wake)
+            await self._waiter
+            self._awaits_threads = False
+            timer.cancel()
+            await self._tasks_reacted()
+        if events[-1]["kind"] == "idle":
+            self._release_slot()
+
+    async def _tasks_reacted(self) -> None:
+        if self._has_tasks and self._frames:
+            self._waiter = self._quiet.future()
+            await self._waiter
 
     def _take(self, event: Event) -> None:
         """A gateway that has taken over the job may repeat events."""
@@ -326,21 +436,59 @@ class Attempt:
             call.frame.after = call.id
             self._note_reaction(call.frame)
             self._waits.pop(call.id, None)
-            self._is_ending |= kind == "error" and "error" not in event
             self._deliver(call, event)
+            if kind == "error" and "error" not in event:
+                self._is_ending = True
+                if call.is_branch:
+                    self._unwind(call.frame)
 
     def _start(self, frame: Frame, event: Event) -> None:
         frame.idempotency_key = event.get("idempotencyKey")
         self._started.add(frame.id)
         self._frames[frame.id] = frame
         self._note_reaction(frame)
-        if frame.call is not None and "timeout" in frame.call.members and not frame.is_undo:
-            frame.timer = self.loop.call_later(frame.call.members["timeout"] / 1000, self.send, frame, {"op": "expire"})
+        if frame.call is not None and frame.call.inbox is None and not frame.is_undo:
+            self.start_timeout(frame)
         if frame.call is not None and frame.call.inbox is not None and not frame.call.is_branch:
             frame.older_threads = frozenset(threading.enumerate())
             frame.call.frame.inner = frame
         self._start_frame(frame, event)
+        self._has_tasks |= frame.task is not None
         self._reacting_threads += frame.task is None
+
+    def start_timeout(self, frame: Frame) -> None:
+        if frame.call is not None and "timeout" in frame.call.members:
+            frame.timer = self.loop.call_later(frame.call.members["timeout"] / 1000, self._expire, frame, frame.call)
+
+    def _expire(self, frame: Frame, call: Call) -> None:
+        self.send(frame, {"op": "expire"})
+        frame.is_overdue = call.inbox is not None
+        if frame.is_overdue and self.pulled["kind"] == "message":
+            frame.timer = self.loop.call_later(_OVERDUE_SECONDS, self._leave_thread, frame, call)
+
+    def _leave_thread(self, frame: Frame, call: Call) -> None:
+        """Nothing can stop a thread. So once the timeout is stored, and no other step would be cut, the job moves."""
+        stuck: set[Call | None] = {None}
+        for one in self._frames.values():
+            outer = one.call if one.is_overdue else None
+            while outer is not None:
+                stuck.add(outer)
+                outer = outer.frame.call
+        if self.is_over or call.inbox is None:
+            return
+        if call.inbox.empty() or any(one.call not in stuck for one in self._frames.values()):
+            frame.timer = self.loop.call_later(_OVERDUE_SECONDS / 10, self._leave_thread, frame, call)
+        else:
+            message = "Step %r of job %r still holds its thread after its timeout, so the job is replayed in another."
+            log.warning(message, call.members["name"], self.pulled["event"]["id"])
+            self._abandon_threads()
+            self.leave("now")
+
+    def _abandon_threads(self) -> bool:
+        overdue = [frame.call for frame in self._frames.values() if frame.is_overdue and frame.call is not None]
+        for call in overdue:
+            call.is_abandoned = True
+        return bool(overdue)
 
     def _deliver(self, call: Call, event: Event) -> None:
         if call.inbox is not None:
@@ -380,12 +528,17 @@ class Attempt:
 
     def thread_reacted(self, is_thread: bool = True) -> None:
         self._reacting_threads -= is_thread
-        self._changed.set()
+        if self._awaits_threads and self._reacting_threads <= 0:
+            self._wake()
 
-    async def _until(self, condition: Callable[[], bool]) -> None:
-        while not condition():
-            self._changed.clear()
-            await self._changed.wait()
+    def _wake(self) -> None:
+        if self._waiter is not None and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    async def _frames_ended(self) -> None:
+        while self._frames:
+            self._waiter = self.loop.create_future()
+            await self._waiter
 
     # ---- the end -----------------------------------------------------------------------------------------------------
 
@@ -394,13 +547,15 @@ class Attempt:
         call = frame.call
         if call is not None and call.undo is not None and "timeout" not in call.members and not frame.is_undo:
             return
-        frame.cancelled.set()
-        if frame.task is not None:
+        frame.set_cancelled()
+        if frame.task is not None and frame.has_begun:
             frame.task.cancel()
 
     def _stop(self) -> None:
         self.is_over = True
-        self.root.cancelled.set()
+        self.root.set_cancelled()
+        if self._busy_check is not None:
+            self._busy_check.cancel()
         for frame in list(self._frames.values()):
             self._cancel(frame)
         for call in self._open.values():
@@ -414,4 +569,4 @@ class Attempt:
         if call is not None and call.returned:
             event = {"kind": "undo", "idempotencyKey": late["idempotencyKey"], "data": call.returned[0]}
             self._start(Frame(self, f"{call.id}.undo", call), event)
-            await self._until(lambda: not self._frames)
+            await self._frames_ended()

@@ -1,5 +1,8 @@
 """Makes a forgotten `await` fail its job, which would otherwise succeed without the step or the approval."""
 
+import asyncio
+import inspect
+import sys
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, NoReturn
 
@@ -28,6 +31,12 @@ class MustAwait(Coroutine[Any, Any, Any]):
     def __await__(self) -> Generator[Any, None, Any]:
         return self._started().__await__()
 
+    def __getattr__(self, name: str) -> Any:
+        """asyncio and anyio read attributes such as `cr_frame` and `__qualname__`."""
+        if not name.startswith("cr_") and name not in ("__name__", "__qualname__"):
+            raise AttributeError(f"{self._name} has no attribute {name!r}, because it was not awaited.")
+        return getattr(self._inner, name)
+
     def fail(self, *_: Any) -> NoReturn:
         self.close()
         self._fail(f"{self._name} was not awaited.")
@@ -37,6 +46,14 @@ class MustAwait(Coroutine[Any, Any, Any]):
     def _started(self) -> Coroutine[Any, Any, Any]:
         self._unstarted.discard(self)
         return self._inner
+
+
+def mark_as_async(function: Callable[..., Any]) -> None:
+    """Tells mocks and frameworks that a plain function returns a coroutine."""
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(function)
+    else:
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
 
 
 class Done:

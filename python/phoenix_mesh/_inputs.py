@@ -13,6 +13,7 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
+from ._closures import Closure
 from ._data import is_model
 
 _MAX_VALUES = 256
@@ -21,10 +22,11 @@ _MAX_DEPTH = 3
 _END_CHARS = 512
 
 
-def digest_of_inputs(function: Any) -> str | None:
-    """It covers the data in the function's closure, defaults and bound arguments, and is equal in every process."""
+def digest_of_inputs(closure: Closure) -> str | None:
+    """It covers the data in the function's arguments, variables and defaults, and is equal in every process."""
     with contextlib.suppress(Exception):
-        texts = (text for value in _inputs_of(function) for text in _texts_of(value, _MAX_DEPTH))
+        function, args = closure.bound()
+        texts = (text for value in (*args, *_inputs_of(function)) for text in _texts_of(value, _MAX_DEPTH))
         if joined := "\0".join(itertools.islice(texts, _MAX_VALUES)):
             return hashlib.sha256(joined.encode(errors="replace")).hexdigest()[:32]
     return None

@@ -1,6 +1,7 @@
 """The second argument of a handler: `Job` for a plain one, and `AsyncJob` for an async one."""
 
 import asyncio
+import contextlib
 import contextvars
 import functools
 import inspect
@@ -11,24 +12,30 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
 
+from ._annotations import signature_of
 from ._attempt import Attempt, Call, Event, Frame, Interrupted, Misuse
-from ._awaited import Done, MustAwait
+from ._awaited import Done, MustAwait, mark_as_async
 from ._channel import data_in, log
+from ._closures import Closure, Results
 from ._data import from_plain
-from ._frames import plain_member, run_in_thread, step_value, step_work
+from ._frames import plain_member, run_step_here, step_value
 from ._http import ChildOptions, Duration, check_options, milliseconds, query_of
 from ._inputs import digest_of_inputs
 from ._loop import has_random_start
+from ._traces import current as current_trace
 from .errors import MeshError
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["AsyncJob", "Interrupted", "Job", "Notification"]
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 Amounts = Mapping[str, float]
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeVarTuple, Unpack
+
+    Args = TypeVarTuple("Args")
+    Undo = Callable[[T], object] | Callable[[T, Unpack[Args]], object]
 
 # The frame within which this task, and each task that it starts, has no fixed order.
 _UNORDERED: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoenix_mesh.unordered", default=None)
@@ -59,6 +66,7 @@ class _JobBase:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
         self._names = threading.Lock()
+        self._results: Results = {}
         self.event: dict[str, Any] = attempt.pulled["event"]
         """The message as a CloudEvent."""
         self.id: str = self.event["id"]
@@ -121,7 +129,9 @@ class _JobBase:
         self._attempt.soon(self._attempt.send, self._frame, members, data)
 
     def _end(self, verdict: Event) -> NoReturn:
-        self._send(verdict)
+        attempt, thread = self._attempt, threading.get_ident()
+        task = asyncio.current_task() if thread == attempt.thread else None
+        attempt.soon(attempt.end_with, self._frame, verdict, task or thread)
         raise Interrupted
 
     def _fail(self, problem: str) -> NoReturn:
@@ -131,14 +141,22 @@ class _JobBase:
         log.error("Job %r has failed. %s", self.id, problem)
         self.term(problem)
 
-    @_checks_arguments
-    def _step(self, name: str, function: Any, retries: int, timeout: Any, uses: Any, undo: Any) -> Call:
+    def _step(self, name: str, function: Any, args: tuple[Any, ...], undo: Any, *options: Any) -> Callable[[], Call]:
+        """Takes the functions' variables at once, although an async handler makes the call only when it is awaited."""
         if not callable(function):
             if inspect.iscoroutine(function):
                 function.close()
-            raise Misuse('step() needs a function, as in job.step("ask", lambda: model(prompt)).')
+            raise Misuse('step() needs a function, as in job.step("ask", model, prompt).')
         if undo is not None and not callable(undo):
             raise Misuse("`undo` must be a function that takes the step's value.")
+        if undo is not None:
+            undo = Closure(undo, _arguments_of_undo(undo, args), self._results)
+        return functools.partial(self._step_call, name, Closure(function, args), undo, *options)
+
+    @_checks_arguments
+    def _step_call(
+        self, name: str, function: Closure, undo: Closure | None, retries: int, timeout: Any, uses: Any
+    ) -> Call:
         if isinstance(retries, bool) or not isinstance(retries, int) or retries < 0:
             raise Misuse(f"`retries` must be an integer from 0 up, but is {retries!r}.")
         members: Event = {"op": "step", "name": name, "retries": retries or None, "undo": True if undo else None}
@@ -150,6 +168,9 @@ class _JobBase:
     def _child(self, name: str, agent: str, data: Any, timeout: Duration | None, options: Event) -> Call:
         check_options("child", options, ChildOptions)
         members = {"op": "child", "name": name, "agent": agent, "query": query_of(options), **_timeout(timeout)}
+        # Without a span of the handler's own, the gateway continues the job's trace.
+        if (trace := current_trace()).get("traceparent") != self.event.get("traceparent"):
+            members |= trace
         return self._call(name, members, data=plain_member(data, "data"))
 
     @_checks_arguments
@@ -192,31 +213,41 @@ class Job(_JobBase):
     def step(
         self,
         name: str,
-        function: Callable[[], Awaitable[T]],
-        *,
+        function: "Callable[[Unpack[Args]], Awaitable[T]]",
+        *args: "Unpack[Args]",
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: Callable[[T], object] | None = None,
+        undo: "Undo[T, Unpack[Args]] | None" = None,
     ) -> T: ...
 
     @overload
     def step(
         self,
         name: str,
-        function: Callable[[], T],
-        *,
+        function: "Callable[[Unpack[Args]], T]",
+        *args: "Unpack[Args]",
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: Callable[[T], object] | None = None,
+        undo: "Undo[T, Unpack[Args]] | None" = None,
     ) -> T: ...
 
     def step(
-        self, name: str, function: Any, *, retries: int = 0, timeout: Any = None, uses: Any = None, undo: Any = None
+        self,
+        name: str,
+        function: Any,
+        *args: "Unpack[Args]",
+        retries: int = 0,
+        timeout: Any = None,
+        uses: Any = None,
+        undo: Any = None,
     ) -> Any:
-        """Calls the function unless its outcome is stored, and returns the stored copy of its value."""
-        return step_value(self._run(self._step(name, function, retries, timeout, uses, undo)))
+        """Calls `function(*args)` unless its outcome is stored, and returns the stored copy of its value.
+
+        `undo` gets that value. If it requires further arguments, it gets `args` too.
+        """
+        return step_value(self._run(self._step(name, function, args, undo, retries, timeout, uses)()))
 
     @overload
     def child(
@@ -264,7 +295,9 @@ class Job(_JobBase):
         call.inbox = queue.SimpleQueue()
         self._attempt.soon(self._attempt.begin, call)
         while isinstance(received := call.inbox.get(), Frame):
-            run_in_thread(received, *step_work(call))
+            run_step_here(received, call)
+        if call.is_abandoned:
+            raise Interrupted
         return self._checked(call, received)
 
 
@@ -274,6 +307,7 @@ def _must_await(method: F) -> F:
         name = f"job.{method.__name__}({repr(args[0])[:100] if args else ''})"
         return MustAwait(name, method(job, *args, **options), job._attempt.unstarted, job._fail)
 
+    mark_as_async(call)
     return cast(F, call)
 
 
@@ -284,32 +318,45 @@ class AsyncJob(_JobBase):
     async def step(
         self,
         name: str,
-        function: Callable[[], Awaitable[T]],
-        *,
+        function: "Callable[[Unpack[Args]], Awaitable[T]]",
+        *args: "Unpack[Args]",
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: Callable[[T], object] | None = None,
+        undo: "Undo[T, Unpack[Args]] | None" = None,
     ) -> T: ...
 
     @overload
     async def step(
         self,
         name: str,
-        function: Callable[[], T],
-        *,
+        function: "Callable[[Unpack[Args]], T]",
+        *args: "Unpack[Args]",
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: Callable[[T], object] | None = None,
+        undo: "Undo[T, Unpack[Args]] | None" = None,
     ) -> T: ...
 
     @_must_await
-    async def step(
-        self, name: str, function: Any, *, retries: int = 0, timeout: Any = None, uses: Any = None, undo: Any = None
+    def step(
+        self,
+        name: str,
+        function: Any,
+        *args: "Unpack[Args]",
+        retries: int = 0,
+        timeout: Any = None,
+        uses: Any = None,
+        undo: Any = None,
     ) -> Any:
-        """Calls the function unless its outcome is stored, and returns the stored copy of its value."""
-        return step_value(await self._run(self._step(name, function, retries, timeout, uses, undo)))
+        """Calls `function(*args)` unless its outcome is stored, and returns the stored copy of its value.
+
+        `undo` gets that value. If it requires further arguments, it gets `args` too.
+        """
+        return self._run_step(self._step(name, function, args, undo, retries, timeout, uses))
+
+    async def _run_step(self, make_call: Callable[[], Call]) -> Any:
+        return step_value(await self._run(make_call()))
 
     @overload
     async def child(
@@ -365,6 +412,20 @@ class AsyncJob(_JobBase):
             self._attempt.drop(call)
             raise
         return self._checked(call, event)
+
+
+def _arguments_of_undo(undo: Callable[..., Any], args: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Those that follow the step's value."""
+    try:
+        signature = signature_of(undo) if args else None
+    except (TypeError, ValueError):
+        return ()
+    for given in ((), args):
+        with contextlib.suppress(TypeError):
+            if signature is not None:
+                signature.bind(None, *given)
+            return given
+    raise Misuse(f"`undo` must take the step's value, alone or followed by the step's {len(args)} arguments.")
 
 
 def _amounts(subject: str, amounts: Any) -> dict[str, float]:

@@ -2,17 +2,25 @@
 
 import asyncio
 import contextlib
+import inspect
 from collections.abc import Callable
 from typing import Any, TypeVar, overload
 
+from ._annotations import signature_of
+from ._attempt import note_timer
 from ._connections import Connections
+from ._frames import Hook, HostedHandler
 from ._handlers import Handler
 from ._http import Duration, Gateway, Verify, milliseconds, segment
+from ._loop import watching_timers
 from ._serving import LAST_SECONDS, Membership, Serving, Settings
 from ._signals import calling_on_signals
+from ._threads import Threads
+from ._variables import learn
 from .errors import MeshError
 
 F = TypeVar("F", bound=Callable[[Any, Any], Any])
+H = TypeVar("H", bound=Callable[[Any], Any])
 
 
 class Worker:
@@ -44,6 +52,8 @@ class Worker:
         self._drain_seconds = milliseconds(drain_timeout, "`drain_timeout`") / 1000
         self._handlers: dict[str, Handler] = {}
         self._memberships: list[Membership] = []
+        self._hooks: list[Hook] = []
+        self._threads = Threads()
         self._stops = 0
         self._serving: Serving | None = None
 
@@ -61,7 +71,7 @@ class Worker:
             if not name or name in self._handlers or self._serving is not None:
                 advice = "Register each type once, before the worker starts."
                 raise MeshError("ERR_CONFIG", f"Cannot add a handler for {name!r}. {advice}")
-            self._handlers[name] = Handler(function)
+            self._handlers[name] = self._hosted(function)
             return function
 
         return register if isinstance(given, str) else register(given)
@@ -84,10 +94,33 @@ class Worker:
                     "Subscribe before the worker starts, and give each function for one pattern a `queue` of its own."
                 )
                 raise MeshError("ERR_CONFIG", f"Cannot subscribe to {pattern!r}. {advice}")
-            self._memberships.append(Membership(pattern, group, bool(durable), Handler(function)))
+            self._memberships.append(Membership(pattern, group, bool(durable), self._hosted(function)))
             return function
 
         return register
+
+    def _hosted(self, function: Callable[[Any, Any], Any]) -> Handler:
+        handler = HostedHandler(function)
+        handler.threads, handler.hooks = self._threads, self._hooks
+        if code := getattr(inspect.unwrap(function), "__code__", None):
+            learn(code)
+        return handler
+
+    def around(self, hook: H, /) -> H:
+        """Registers `hook(job)`, which is a generator with one `yield`, or returns a context manager.
+
+        It runs around each handler in that handler's thread or task, and around each step and undo that gets a thread
+        of its own. The first hook is the outermost.
+        """
+        source = inspect.unwrap(hook)
+        if not callable(hook) or inspect.iscoroutinefunction(source) or inspect.isasyncgenfunction(source):
+            raise MeshError("ERR_CONFIG", f"A hook also runs in threads, so {hook!r} must be a plain function.")
+        try:
+            signature_of(hook).bind(None)
+        except TypeError as error:
+            raise MeshError("ERR_CONFIG", f"A hook takes (job), but {hook!r} does not: {error}") from None
+        self._hooks.append(contextlib.contextmanager(hook) if inspect.isgeneratorfunction(hook) else hook)
+        return hook
 
     def run(self) -> None:
         """Serves until SIGTERM or SIGINT, and then drains. A second signal ends the drain."""
@@ -117,7 +150,8 @@ class Worker:
             self._serving = Serving(self._settings, self._gateway, connections, self._handlers, self._memberships)
             self._serving.stop(self._stops)
             try:
-                await self._serving.run(self._drain_seconds)
+                with watching_timers(self._serving.loop, note_timer), self._threads:
+                    await self._serving.run(self._drain_seconds)
             finally:
                 self._serving, self._stops = None, 0
 

@@ -291,7 +291,10 @@ class Interpreter:
         undo = expression.get("undo")
         step = self._job.step(
             name,
-            runtime.function(lambda: work(expression, place, call)),
+            runtime.function(work),
+            expression,
+            place,
+            call,
             retries=expression.get("retries", 0),
             timeout=seconds_in(expression, "timeout"),
             undo=undo and runtime.function(lambda value: self._undo(undo, place, value)),

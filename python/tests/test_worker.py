@@ -434,7 +434,7 @@ def test_lost_requests_and_responses_repeat_nothing(pool: Pool, proxy: Proxy) ->
             job.progress(index)
             return index
 
-        return await asyncio.gather(*(job.step("ask", lambda index=index: ask(index)) for index in range(20)))  # type: ignore[misc]
+        return await asyncio.gather(*(job.step("ask", ask, index) for index in range(20)))
 
     faults: Any = ("lose", None, "refuse", "cut", None)
     proxy.fault = lambda request: faults[len(proxy.requests) % 5] if "/commands" in request else None

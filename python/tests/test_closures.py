@@ -1,0 +1,231 @@
+"""The variables that a step's function and its undo see. Their analysis depends on the version of Python."""
+
+# ruff: noqa: B023
+
+import asyncio
+import functools
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import anyio
+import pytest
+from workers import Pool
+
+from phoenix_mesh import AsyncJob, Job
+
+NAMES = ["a", "", "c"]
+Mail = Callable[[Any], Any]
+recipient = ""
+
+
+async def arguments(job: AsyncJob, mail: Mail) -> None:
+    await asyncio.gather(*[job.step("mail", mail, name) for name in NAMES])
+
+
+async def comprehension(job: AsyncJob, mail: Mail) -> None:
+    await asyncio.gather(*[job.step("mail", lambda: mail(name)) for name in [*NAMES, "skipped"] if name in NAMES])
+
+
+async def generator(job: AsyncJob, mail: Mail) -> None:
+    await asyncio.gather(*(job.step("mail", lambda: mail(name)) for name in NAMES))
+
+
+async def walrus(job: AsyncJob, mail: Mail) -> None:
+    await asyncio.gather(*(job.step("mail", lambda: mail(name)) for one in NAMES if (name := one) is not None))
+
+
+async def tasks(job: AsyncJob, mail: Mail) -> None:
+    started = []
+    for index, given in enumerate(NAMES):
+        name = given.lower()
+        started.append(asyncio.create_task(job.step(f"mail {index}", lambda: mail(name))))
+    await asyncio.gather(*started)
+
+
+async def read_after_the_start(job: AsyncJob, mail: Mail) -> None:
+    began, may_read, started = asyncio.Semaphore(0), asyncio.Event(), []
+    for name in NAMES:
+
+        async def send() -> None:
+            began.release()
+            await may_read.wait()
+            mail(name)
+
+        started.append(asyncio.create_task(job.step(f"mail {name}", send)))
+        await began.acquire()
+    may_read.set()
+    await asyncio.gather(*started)
+
+
+async def task_group(job: AsyncJob, mail: Mail) -> None:
+    step: Any = job.step
+    async with anyio.create_task_group() as group:
+        for name in NAMES:
+            group.start_soon(step, "mail", lambda: mail(name))
+
+
+async def helper_from_before_the_loop(job: AsyncJob, mail: Mail) -> None:
+    def send(rounds: int) -> Any:
+        return send(rounds - 1) if rounds else mail(NAMES[index])
+
+    calls, index = [], 0
+    while index < len(NAMES):
+        calls.append(job.step("mail", lambda: send(2)))
+        index += 1
+    await asyncio.gather(*calls)
+
+
+async def partial(job: AsyncJob, mail: Mail) -> None:
+    await asyncio.gather(*[job.step("mail", functools.partial(lambda _: mail(name), 1)) for name in NAMES])
+
+
+async def function_as_an_argument(job: AsyncJob, mail: Mail) -> None:
+    def call(function: Callable[[], Any]) -> Any:
+        return function()
+
+    await asyncio.gather(*[job.step("mail", call, lambda: mail(name)) for name in NAMES])
+
+
+async def without_a_loop(job: AsyncJob, mail: Mail) -> None:
+    name = "a"
+    first = job.step("first", lambda: mail(name))
+    name = "c"
+    second = job.step("second", lambda: mail(name))
+    name = ""
+    await asyncio.gather(first, second, job.step("third", lambda: mail(name)))
+
+
+async def module_variable(job: AsyncJob, mail: Mail) -> None:
+    global recipient
+    calls = []
+    for recipient in NAMES:
+        calls.append(job.step("mail", lambda: mail(recipient)))
+    await asyncio.gather(*calls)
+
+
+async def through(job: AsyncJob, function: Callable[[], Any]) -> Any:
+    return await job.step("mail", function)
+
+
+async def helper_that_is_awaited(job: AsyncJob, mail: Mail) -> None:
+    for name in NAMES:
+        await asyncio.gather(through(job, lambda: mail(name)))
+
+
+@pytest.mark.parametrize(
+    "program",
+    [
+        *(arguments, comprehension, generator, walrus, tasks, read_after_the_start, task_group, partial),
+        *(helper_from_before_the_loop, function_as_an_argument, without_a_loop, module_variable),
+        helper_that_is_awaited,
+    ],
+)
+def test_each_step_acts_on_its_own_item(pool: Pool, program: Any) -> None:
+    mailed: list[str] = []
+
+    async def handler(_: None, job: AsyncJob) -> None:
+        await program(job, mailed.append)
+
+    pool.start(handler)
+    pool.result(pool.submit(maxRetries=0))
+    assert sorted(mailed) == sorted(NAMES)
+
+
+def test_a_function_that_reaches_step_after_its_loop_fails_before_any_effect(pool: Pool) -> None:
+    mailed: list[str] = []
+
+    async def helpers(_: None, job: AsyncJob) -> None:
+        await asyncio.gather(*[through(job, lambda: mailed.append(name)) for name in NAMES])
+
+    def listed(_: None, job: Job) -> None:
+        for function in [lambda: mailed.append(name) for name in NAMES]:
+            job.step("mail", function)
+
+    def threads(_: None, job: Job) -> None:
+        step: Any = job.step
+        may_begin, futures = threading.Event(), []
+        with ThreadPoolExecutor(2, initializer=may_begin.wait) as executor:
+            for name in NAMES:
+                futures.append(executor.submit(step, f"mail {name}", lambda: mailed.append(name)))
+            may_begin.set()
+        for future in futures:
+            future.result()
+
+    pool.start(helpers, listed=listed, threads=threads)
+    for type in ("run", "listed", "threads"):
+        record = pool.finished(pool.submit(type=type))
+        assert (record["attempts"], mailed) == (1, [])
+        assert "job.step(name, function, name)" in record["error"]["message"]
+
+
+def test_a_loop_that_waits_for_its_threads_shares_its_item(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> list[str]:
+        step: Any = job.step
+        mailed = []
+        with ThreadPoolExecutor(2) as executor:
+            for name in NAMES:
+                mailed.append(executor.submit(step, f"mail {name}", lambda: name).result())
+        return mailed
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == NAMES
+
+
+def test_counters_and_flags_stay_shared(pool: Pool) -> None:
+    async def handler(_: None, job: AsyncJob) -> list[int]:
+        count, seen = 10, []
+
+        async def add() -> None:
+            nonlocal count
+            count += 1
+
+        async def read() -> None:
+            seen.append(count)
+
+        for _round in range(2):
+            count += 10
+            is_running = True
+
+            async def poll() -> None:
+                while is_running:
+                    await asyncio.sleep(0.01)
+
+            polling, reading = asyncio.create_task(job.step("poll", poll)), job.step("read", read)
+            await asyncio.gather(job.step("add", add), job.step("add", add))
+            is_running = False
+            await asyncio.gather(polling, reading)
+        return seen
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == [22, 34]
+
+
+def test_each_undo_gets_its_own_item(pool: Pool) -> None:
+    undone: list[Any] = []
+
+    def release(seat: str, flight: str) -> None:
+        undone.append((seat, flight))
+
+    def handler(_: None, job: Job) -> None:
+        receipt, order = None, "draft"
+        job.step("open", list, undo=lambda _: undone.append(receipt))
+        order = job.step("order", lambda: f"{order} placed", undo=lambda _: undone.append(order))
+        for flight in "ab":
+            job.step("arguments", str.upper, flight, undo=release)
+            job.step("value", str.upper, flight, undo=undone.append)
+            seat: str = job.step("variables", lambda: flight * 2, undo=lambda _: release(seat, flight))
+        receipt = job.step("pay", lambda: "receipt")
+        job.term("declined")
+
+    pool.start(handler)
+    assert pool.finished(pool.submit())["undo"]["state"] == "succeeded"
+    assert undone[::-1] == ["receipt", "draft placed", ("A", "a"), "A", ("aa", "a"), ("B", "b"), "B", ("bb", "b")]
+
+
+def test_an_undo_that_cannot_take_the_arguments_fails_before_its_step(pool: Pool) -> None:
+    mailed: list[str] = []
+    pool.start(lambda _, job: job.step("mail", mailed.append, "a", undo=lambda value, name, more: None))
+    record = pool.finished(pool.submit())
+    assert (record["attempts"], mailed, "`undo` must take" in record["error"]["message"]) == (1, [], True)

@@ -1,0 +1,261 @@
+"""Where a worker runs each function, its hooks, and the event loops that it runs on."""
+
+import asyncio
+import contextlib
+import functools
+import os
+import subprocess
+import sys
+import threading
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import uvloop
+from cluster import PATIENCE_SECONDS, Proxy, until
+from workers import Pool
+
+from phoenix_mesh import AsyncJob, Job, MeshError, MeshTimeout, Worker
+
+LOOPS = [asyncio.new_event_loop, uvloop.new_event_loop]
+
+
+@contextlib.contextmanager
+def serving(
+    worker: Worker, new_loop: Callable[[], asyncio.AbstractEventLoop] = asyncio.new_event_loop
+) -> Iterator[None]:
+    loop = new_loop()
+    loop.set_debug(True)
+    thread = threading.Thread(target=loop.run_until_complete, args=(worker.serve(),), daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        worker.stop()
+        thread.join(PATIENCE_SECONDS)
+        assert "call_at" not in vars(loop)
+        loop.close()
+
+
+async def on_loop() -> int:
+    return id(asyncio.get_running_loop())
+
+
+def gathered() -> Any:
+    return asyncio.gather(on_loop(), on_loop())
+
+
+def started() -> Any:
+    return asyncio.create_task(on_loop())
+
+
+class Client:
+    def start(self) -> Any:
+        return asyncio.get_running_loop().create_task(on_loop())
+
+
+@pytest.mark.parametrize("new_loop", LOOPS)
+def test_a_plain_function_may_start_work_on_the_loop(pool: Pool, proxy: Proxy, new_loop: Any) -> None:
+    worker, client = Worker(pool.agent, url=proxy.url), Client()
+
+    @worker.handler
+    async def run(_: None, job: AsyncJob) -> list[bool]:
+        loop, task = asyncio.get_running_loop(), asyncio.create_task(on_loop())
+        functions: list[Callable[[], Any]] = [
+            lambda: asyncio.gather(on_loop(), on_loop()),
+            lambda: asyncio.gather(task, on_loop()),
+            lambda: asyncio.create_task(on_loop()),
+            lambda: asyncio.shield(task),
+            lambda: loop.run_in_executor(None, id, loop),
+            lambda: gathered(),
+            lambda: started(),
+            lambda: client.start(),
+            lambda: asyncio.get_event_loop().run_until_complete(gathered()),
+            functools.partial(asyncio.ensure_future, on_loop()),
+            gathered,
+        ]
+        values = [await job.step("ask", function) for function in functions]
+        return [value in (id(loop), [id(loop)] * 2) for value in values]
+
+    with serving(worker, new_loop):
+        assert pool.result(pool.submit(maxRetries=0)) == [True] * 11
+
+
+def test_a_plain_function_blocks_nothing_whatever_it_names(pool: Pool) -> None:
+    barrier = threading.Barrier(4, timeout=30)
+
+    class Tracker:
+        def gather(self) -> int:
+            with pytest.raises(RuntimeError):
+                asyncio.get_running_loop()
+            return barrier.wait()
+
+        create_task = gather
+
+    tracker = Tracker()
+
+    async def wait() -> int:
+        return barrier.wait()
+
+    functions = [
+        lambda: tracker.gather(),
+        lambda: tracker.create_task(),
+        lambda: asyncio.run(wait()),
+        lambda: asyncio.get_event_loop().run_until_complete(wait()),
+    ]
+
+    async def handler(_: None, job: AsyncJob) -> list[int]:
+        return sorted(await asyncio.gather(*(job.step("ask", function) for function in functions)))
+
+    pool.start(handler)
+    assert pool.result(pool.submit(maxRetries=0)) == [0, 1, 2, 3]
+
+
+def test_a_step_with_a_timeout_runs_in_the_thread_of_its_caller(pool: Pool) -> None:
+    cancelled: list[str] = []
+
+    async def hang() -> None:
+        try:
+            await asyncio.sleep(600)
+        finally:
+            cancelled.append("coroutine")
+
+    def handler(_: None, job: Job) -> bool:
+        for function in (hang, lambda: job.cancelled.wait(600)):
+            with pytest.raises(MeshTimeout):
+                job.step("slow", function, timeout=0.2)
+        return job.step("thread", threading.get_ident, timeout=30) == threading.get_ident()
+
+    pool.start(handler)
+    assert (pool.result(pool.submit()), cancelled) == (True, ["coroutine"])
+
+
+@pytest.mark.parametrize("retries", [0, 1])
+def test_a_job_goes_on_without_a_thread_that_ignores_its_timeout(pool: Pool, retries: int) -> None:
+    may_end = threading.Event()
+    calls = Counter[str]()
+
+    def hang() -> None:
+        calls["hang"] += 1
+        may_end.wait()
+
+    def handler(_: None, job: Job) -> str:
+        job.step("before", calls.update, ["before"])
+        try:
+            job.step("hang", hang, timeout=0.1, retries=retries)
+        except MeshTimeout:
+            calls["caught"] += 1
+        finally:
+            calls["finally"] += 1
+        return "late"
+
+    pool.start(handler)
+    assert pool.result(pool.submit(maxRetries=0)) == "late"
+    may_end.set()
+    until("the threads", lambda: calls["finally"] == retries + 2)
+    assert calls == {"before": 1, "hang": retries + 1, "caught": 1, "finally": retries + 2}
+
+
+def test_hooks_run_in_the_threads_that_run_the_code(pool: Pool, proxy: Proxy) -> None:
+    worker = Worker(pool.agent, url=proxy.url)
+    log: list[tuple[str, threading.Thread]] = []
+
+    def note(text: str) -> None:
+        log.append((text, threading.current_thread()))
+
+    @worker.around
+    def outer(job: Job | AsyncJob) -> Iterator[None]:
+        note(f"begin {job.type}")
+        try:
+            yield
+        except LookupError:
+            note("error")
+        finally:
+            note("end")
+
+    @worker.handler
+    def plain(fails: bool, job: Job) -> None:
+        job.step("note", note, "step")
+        if fails:
+            raise LookupError
+
+    @worker.handler
+    async def run(_: None, job: AsyncJob) -> None:
+        await job.step("note", note, "step")
+
+    with serving(worker):
+        pool.result(pool.submit(False, type="plain"))
+        assert pool.finished(pool.submit(True, type="plain", maxRetries=0))["error"]["name"] == "LookupError"
+        pool.result(pool.submit())
+    thread, loop = log[0][1], log[-1][1]
+    plain_jobs = ["begin plain", "step", "end", "begin plain", "step", "error", "end"]
+    assert log[:7] == [(text, thread) for text in plain_jobs]
+    assert log[7:] == [("begin run", loop), ("begin run", thread), ("step", thread), ("end", thread), ("end", loop)]
+    until("the thread's end", lambda: not thread.is_alive())
+
+
+@pytest.mark.parametrize("hook", [on_loop, lambda: None, None])
+def test_a_bad_hook_is_refused_at_once(hook: Any) -> None:
+    with pytest.raises(MeshError, match="ERR_CONFIG"):
+        Worker("a").around(hook)
+
+
+DJANGO = """
+import asyncio, sys, threading
+import django
+from django.conf import settings
+from django.db import connection, connections
+from phoenix_mesh import Worker
+
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": sys.argv[2]}})
+django.setup()
+worker, taken, barrier = Worker(sys.argv[1]), set(), threading.Barrier(6, timeout=30)
+
+def read():
+    connection.cursor().execute("select 1")
+    taken.add(connections["default"])
+    barrier.wait()
+
+@worker.handler
+async def run(data, job):
+    await asyncio.gather(*(job.step("read", read) for _ in range(6)))
+    return len(taken), sum(one.connection is not None for one in taken)
+
+worker.run()
+"""
+
+
+def test_threads_release_the_connections_of_django(pool: Pool, proxy: Proxy, tmp_path: Path) -> None:
+    env = {**os.environ, "MESH_URL": proxy.url, "PYTHONPATH": str(Path(__file__).parents[1])}
+    with subprocess.Popen([sys.executable, "-c", DJANGO, pool.agent, tmp_path / "app.db"], env=env) as process:
+        try:
+            assert [pool.result(pool.submit(maxRetries=0)) for _ in range(2)] == [[6, 0]] * 2
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize("new_loop", LOOPS)
+def test_a_waiting_job_leaves_once_it_has_no_timer(pool: Pool, proxy: Proxy, new_loop: Any) -> None:
+    worker = Worker(pool.agent, url=proxy.url)
+    log: list[str] = []
+
+    @worker.handler
+    async def run(_: None, job: AsyncJob) -> None:
+        async def poll() -> None:
+            for _ in range(25):
+                await asyncio.sleep(0.1)
+            log.append("polled")
+
+        polling = asyncio.create_task(poll())
+        try:
+            await job.wait_for("approve")
+        finally:
+            log.append("left")
+            polling.cancel()
+
+    with serving(worker, new_loop):
+        pool.parked(pool.submit())
+        until("the handler's end", lambda: "left" in log)
+    assert log == ["polled", "left"]
