@@ -25,8 +25,6 @@ if TYPE_CHECKING:
 _THREAD_REACTION_SECONDS = 0.003
 # How long a function may hold its caller's thread after its timeout, before the job goes on in another thread.
 _OVERDUE_SECONDS = 0.5
-# How often a job that stays for its timers checks whether they are over.
-_BUSY_SECONDS = 2
 
 Event = dict[str, Any]
 
@@ -157,7 +155,6 @@ class Attempt:
         self.root = Frame(self, "0")
         self.channel = channel
         self.is_over = False
-        self.has_failed = False
         self.unstarted: set[MustAwait] = set()
         self._start_frame = start_frame
         self._slots = slots
@@ -179,7 +176,6 @@ class Attempt:
         self._has_tasks = False
         self._was_busy = False
         self._has_new_timer = False
-        self._busy_check: asyncio.TimerHandle | None = None
         self._waiter: asyncio.Future[None] | None = None
         """Resolved when the last frame ends, or if `_awaits_threads`, when the threads have reacted."""
         self._awaits_threads = False
@@ -318,7 +314,6 @@ class Attempt:
         if frame.call is not None:
             frame.call.thrown = error
         elif not self._is_ending and not self._ends_replay(error):
-            self.has_failed = True
             self._failure_log.write(self.pulled, error)
         if id(error) in self._errors:
             return {"causes": [self._errors[id(error)][1]]}
@@ -357,9 +352,9 @@ class Attempt:
             for frame in self._reacting:
                 frame.is_reacting = False
             self._reacting.clear()
-        is_busy = self._was_busy = bool(self._waits) and self._is_busy()
-        if is_busy and self._busy_check is None:
-            self._check_busy_later()
+        # A loop that polls is between two timers now and then.
+        is_busy = bool(self._waits) and ((self._was_busy and self._has_new_timer) or self._is_busy())
+        self._was_busy, self._has_new_timer = is_busy, False
         return {"busy": is_busy, "leave": self._leave} if self._leave else {"busy": is_busy}
 
     def _is_busy(self) -> bool:
@@ -378,18 +373,6 @@ class Attempt:
         self._has_new_timer = True
         if self._waits and not self._was_busy:
             self._was_busy = True
-            self.channel.flush()
-
-    def _check_busy_later(self) -> None:
-        self._has_new_timer = False
-        self._busy_check = self.loop.call_later(_BUSY_SECONDS, self._check_busy, context=contextvars.Context())
-
-    def _check_busy(self) -> None:
-        """A loop that polls is between two timers now and then."""
-        self._busy_check = None
-        if self._waits and (self._has_new_timer or self._is_busy()):
-            self._check_busy_later()
-        elif self._waits and self._was_busy:
             self.channel.flush()
 
     # ---- events ------------------------------------------------------------------------------------------------------
@@ -554,8 +537,6 @@ class Attempt:
     def _stop(self) -> None:
         self.is_over = True
         self.root.set_cancelled()
-        if self._busy_check is not None:
-            self._busy_check.cancel()
         for frame in list(self._frames.values()):
             self._cancel(frame)
         for call in self._open.values():
