@@ -28,6 +28,7 @@ from .errors import MeshError
 __all__ = ["AsyncJob", "Interrupted", "Job", "Notification"]
 
 T = TypeVar("T")
+A = TypeVar("A")
 F = TypeVar("F", bound=Callable[..., Any])
 Amounts = Mapping[str, float]
 
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
     from typing_extensions import TypeVarTuple, Unpack
 
     Args = TypeVarTuple("Args")
-    Undo = Callable[[T], object] | Callable[[T, Unpack[Args]], object]
+    Undo = Callable[[T], object] | Callable[[T, A, Unpack[Args]], object]
 
 # The frame within which this task, and each task that it starts, has no fixed order.
 _UNORDERED: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoenix_mesh.unordered", default=None)
@@ -213,31 +214,59 @@ class Job(_JobBase):
     def step(
         self,
         name: str,
-        function: "Callable[[Unpack[Args]], Awaitable[T]]",
-        *args: "Unpack[Args]",
+        function: Callable[[], Awaitable[T]],
+        *,
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: "Undo[T, Unpack[Args]] | None" = None,
+        undo: Callable[[T], object] | None = None,
     ) -> T: ...
 
     @overload
     def step(
         self,
         name: str,
-        function: "Callable[[Unpack[Args]], T]",
+        function: Callable[[], T],
+        *,
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: Callable[[T], object] | None = None,
+    ) -> T: ...
+
+    @overload
+    def step(
+        self,
+        name: str,
+        function: "Callable[[A, Unpack[Args]], Awaitable[T]]",
+        first: A,
+        /,
         *args: "Unpack[Args]",
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: "Undo[T, Unpack[Args]] | None" = None,
+        undo: "Undo[T, A, Unpack[Args]] | None" = None,
     ) -> T: ...
 
+    @overload
     def step(
         self,
         name: str,
-        function: Any,
+        function: "Callable[[A, Unpack[Args]], T]",
+        first: A,
+        /,
         *args: "Unpack[Args]",
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: "Undo[T, A, Unpack[Args]] | None" = None,
+    ) -> T: ...
+
+    def step(  # type: ignore[misc]
+        self,
+        name: str,
+        function: Any,
+        *args: Any,
         retries: int = 0,
         timeout: Any = None,
         uses: Any = None,
@@ -318,32 +347,60 @@ class AsyncJob(_JobBase):
     async def step(
         self,
         name: str,
-        function: "Callable[[Unpack[Args]], Awaitable[T]]",
-        *args: "Unpack[Args]",
+        function: Callable[[], Awaitable[T]],
+        *,
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: "Undo[T, Unpack[Args]] | None" = None,
+        undo: Callable[[T], object] | None = None,
     ) -> T: ...
 
     @overload
     async def step(
         self,
         name: str,
-        function: "Callable[[Unpack[Args]], T]",
+        function: Callable[[], T],
+        *,
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: Callable[[T], object] | None = None,
+    ) -> T: ...
+
+    @overload
+    async def step(
+        self,
+        name: str,
+        function: "Callable[[A, Unpack[Args]], Awaitable[T]]",
+        first: A,
+        /,
         *args: "Unpack[Args]",
         retries: int = 0,
         timeout: Duration | None = None,
         uses: Amounts | None = None,
-        undo: "Undo[T, Unpack[Args]] | None" = None,
+        undo: "Undo[T, A, Unpack[Args]] | None" = None,
     ) -> T: ...
 
-    @_must_await
+    @overload
+    async def step(
+        self,
+        name: str,
+        function: "Callable[[A, Unpack[Args]], T]",
+        first: A,
+        /,
+        *args: "Unpack[Args]",
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: "Undo[T, A, Unpack[Args]] | None" = None,
+    ) -> T: ...
+
+    @_must_await  # type: ignore[misc]
     def step(
         self,
         name: str,
         function: Any,
-        *args: "Unpack[Args]",
+        *args: Any,
         retries: int = 0,
         timeout: Any = None,
         uses: Any = None,
