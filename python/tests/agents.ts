@@ -40,11 +40,6 @@ export default async function (node: Node): Promise<void> {
       hang: (_, ctx) => once(ctx.signal, 'abort'),
       trace: (message) => void traces.set(message.data, message.trace),
       traced: (message) => traces.get(message.data) ?? null,
-      /** Sends the request in its data. */
-      relay: async (message): Promise<unknown> => {
-        const [to, type, data] = message.data as string[]
-        return (await agent.request(to!, data, { type: type! })).data
-      },
       /** Publishes values that JSON cannot express, and also returns them. */
       exotic: async (message): Promise<unknown> => {
         await agent.publish(message.data as string, EXOTIC)
@@ -55,6 +50,11 @@ export default async function (node: Node): Promise<void> {
       tally: (message) => void count(message.data),
       note: (message) => void traces.set(message.data, message.trace),
       parent: (_, ctx) => ctx.child('child', 'typescript', 1, { type: 'echo' }),
+      /** Runs the child that its data describes. */
+      relay: (message, ctx) => {
+        const [to, type, data] = message.data as string[]
+        return ctx.child('relay', to!, data, { type: type! })
+      },
       slow: () => sleep(2_000),
       /** Reports each value of its data, and waits for the notification `next` in place of a null. */
       script: async (message, ctx) => {

@@ -8,9 +8,10 @@ from typing import Any
 
 import pytest
 from clients import AGENT
-from cluster import Cluster, until
+from cluster import Cluster, Proxy, until
+from workers import Pool
 
-from phoenix_mesh import Mesh
+from phoenix_mesh import AsyncJob, AsyncMesh, Job, Mesh
 from phoenix_mesh._traces import continued, current
 
 pytest_plugins = ["clients"]
@@ -65,6 +66,23 @@ def test_a_publication_has_the_trace_of_its_typescript_handler(mesh: Mesh, text:
     with continued(event_of("ab")):
         mesh.request(AGENT, text, type="exotic")
     assert "ab" * 16 in next(subscription).event["traceparent"]
+
+
+def test_a_trace_leads_from_typescript_through_a_handler_and_back(pool: Pool, proxy: Proxy, text: str) -> None:
+    def plain(data: str, job: Job) -> None:
+        job.step("call", lambda: mesh.request(AGENT, data, type="trace"))
+
+    async def run(data: str, job: AsyncJob) -> None:
+        async with AsyncMesh(proxy.url) as inner:
+            await inner.request(AGENT, data, type="trace")
+
+    with Mesh(proxy.url) as mesh:
+        pool.start(run, plain=plain)
+        for type, digits, flags in (("run", "ab", "01"), ("plain", "ef", "01"), ("run", "12", "00")):
+            with continued(event_of(digits, flags)):
+                job = mesh.submit(AGENT, [pool.agent, type, text], type="relay")
+            job.result(timeout=60)
+            assert trace_of(mesh, text) == (digits * 16, "shop=1")
 
 
 if importlib.util.find_spec("opentelemetry") and importlib.util.find_spec("opentelemetry.sdk"):
