@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any
 
-from ._attempt import Misuse
+from ._attempt import Call, Misuse
 from ._bytecode import names_of
 from ._variables import Kind, Owner, is_in_loop, looped_globals, owners_of, use_of
 
@@ -37,7 +37,7 @@ class Closure:
     The function then runs as a copy, so the handler's own variables never change.
     """
 
-    __slots__ = ("_args", "_function", "_globals", "_stale", "_variables")
+    __slots__ = ("_args", "_cells", "_function", "_globals", "_stale", "_variables")
 
     def __init__(self, function: Callable[..., Any], args: tuple[Any, ...], results: Results | None = None) -> None:
         """Call it on the stack of the user's call. `results` is given for an undo."""
@@ -46,6 +46,8 @@ class Closure:
         self._variables: dict[int, Variable] = {}
         self._globals: dict[int, dict[str, Any]] = {}
         self._stale: list[tuple[Owner, Variable]] = []
+        self._cells: list[CellType] = []
+        """Those of its copies, which no loop assigns."""
         stack = _stack(sys._getframe(1))
         for one in self._functions_in([function, *args]):
             if one.__closure__ is not None:
@@ -63,7 +65,7 @@ class Closure:
         offset = next((at.f_lasti for at in stack if at.f_code is owner.code), None)
         kind, is_result = use_of(owner.code, owner.name, owner.creation if offset is None else offset)
         variable = Variable(cell, value, kind is Kind.ITEM)
-        if owner.runs_ahead and owner.is_direct and not _is_making(owner, stack):
+        if owner.runs_ahead and not _is_making(owner, stack):
             self._stale.append((owner, variable))
         if kind is Kind.SHARED:
             return
@@ -77,11 +79,13 @@ class Closure:
             return
         self._variables[id(cell)] = variable
 
-    def check(self, is_branch: bool) -> None:
+    def check(self, call: Call) -> None:
         """Raises an error if a loop may have gone on to its next item even before the call of step()."""
         for owner, variable in self._stale:
             # A generator makes its next function only on demand.
-            if owner.code.co_flags & inspect.CO_GENERATOR and not is_branch:
+            if owner.code.co_flags & inspect.CO_GENERATOR and not call.is_branch:
+                continue
+            if any(cell is variable.cell for outer in _closures_around(call) for cell in outer._cells):
                 continue
             is_waiting = any(_is_making(owner, _stack(top)) for top in sys._current_frames().values())
             if not is_waiting or _content(variable.cell) is not variable.value:
@@ -122,6 +126,7 @@ class Closure:
             for name, cell in zip(code.co_freevars, cells, strict=True)
             if id(cell) in values or (name not in assigned and self._is_affected(_content(cell), values))
         }
+        self._cells += fresh.values()
         closure = tuple(fresh.get(id(cell), cell) for cell in cells)
         made = copies[id(value)] = FunctionType(code, namespace, value.__name__, None, closure)
         made.__dict__, made.__kwdefaults__ = value.__dict__, value.__kwdefaults__
@@ -158,6 +163,13 @@ class Closure:
                 todo += value.__defaults__ or ()
                 for cell in value.__closure__ or ():
                     todo.append(values[id(cell)] if values and id(cell) in values else _content(cell))
+
+
+def _closures_around(call: Call) -> Iterator[Closure]:
+    outer = call.frame.call
+    while outer is not None:
+        yield from (closure for closure in (outer.function, outer.undo) if closure is not None)
+        outer = outer.frame.call
 
 
 def _stack(top: FrameType | None) -> list[FrameType]:

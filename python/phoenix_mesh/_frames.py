@@ -111,7 +111,7 @@ def _step_work(call: Call) -> Work:
     assert call.function is not None
     for closure in (call.function, call.undo):
         if closure is not None:
-            closure.check(call.is_branch)
+            closure.check(call)
     return Work(*call.function.bound(), encode)
 
 

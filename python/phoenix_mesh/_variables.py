@@ -36,7 +36,6 @@ class Owner(NamedTuple):
     code: CodeType
     creation: int
     """The offset at which it makes the closure, or the function around that."""
-    is_direct: bool
     runs_ahead: bool
     """Its loop begins the next round without awaiting anything."""
 
@@ -90,7 +89,7 @@ def _owner_of(code: CodeType, name: str) -> Owner | None:
     may_stop = flow.reached_from(place, rounds, by_errors=False) & (flow.awaits | flow.returns)
     ahead = flow.reached_from(place, flow.awaits) & stores
     runs_ahead = not may_stop and any(place in flow.reached_from(store, flow.awaits) for store in ahead)
-    return Owner(name, outer, creation, inner is code, runs_ahead)
+    return Owner(name, outer, creation, runs_ahead)
 
 
 def _writers(code: CodeType, name: str) -> list[CodeType]:

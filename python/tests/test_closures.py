@@ -105,6 +105,17 @@ async def module_variable(job: AsyncJob, mail: Mail) -> None:
     await asyncio.gather(*calls)
 
 
+async def nested_steps(job: AsyncJob, mail: Mail) -> None:
+    calls = []
+    for name in NAMES:
+
+        async def outer() -> None:
+            await job.step("mail", lambda: mail(name))
+
+        calls.append(job.step("outer", outer))
+    await asyncio.gather(*calls)
+
+
 async def through(job: AsyncJob, function: Callable[[], Any]) -> Any:
     return await job.step("mail", function)
 
@@ -119,7 +130,7 @@ async def helper_that_is_awaited(job: AsyncJob, mail: Mail) -> None:
     [
         *(arguments, comprehension, generator, walrus, tasks, read_after_the_start, task_group, partial),
         *(helper_from_before_the_loop, function_as_an_argument, without_a_loop, module_variable),
-        helper_that_is_awaited,
+        *(nested_steps, helper_that_is_awaited),
     ],
 )
 def test_each_step_acts_on_its_own_item(pool: Pool, program: Any) -> None:
@@ -139,6 +150,16 @@ def test_a_function_that_reaches_step_after_its_loop_fails_before_any_effect(poo
     async def helpers(_: None, job: AsyncJob) -> None:
         await asyncio.gather(*[through(job, lambda: mailed.append(name)) for name in NAMES])
 
+    async def branches(_: None, job: AsyncJob) -> None:
+        started = []
+        for name in NAMES:
+
+            async def branch() -> None:
+                await job.step("mail", lambda: mailed.append(name))
+
+            started.append(asyncio.create_task(branch()))
+        await asyncio.gather(*started)
+
     def listed(_: None, job: Job) -> None:
         for function in [lambda: mailed.append(name) for name in NAMES]:
             job.step("mail", function)
@@ -153,8 +174,8 @@ def test_a_function_that_reaches_step_after_its_loop_fails_before_any_effect(poo
         for future in futures:
             future.result()
 
-    pool.start(helpers, listed=listed, threads=threads)
-    for type in ("run", "listed", "threads"):
+    pool.start(helpers, branches=branches, listed=listed, threads=threads)
+    for type in ("run", "branches", "listed", "threads"):
         record = pool.finished(pool.submit(type=type))
         assert (record["attempts"], mailed) == (1, [])
         assert "job.step(name, function, name)" in record["error"]["message"]

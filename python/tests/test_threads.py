@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import functools
+import importlib.util
 import os
 import subprocess
 import sys
@@ -13,13 +14,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import uvloop
 from cluster import PATIENCE_SECONDS, Proxy, until
 from workers import Pool
 
 from phoenix_mesh import AsyncJob, Job, MeshError, MeshTimeout, Worker
 
-LOOPS = [asyncio.new_event_loop, uvloop.new_event_loop]
+LOOPS = [
+    importlib.import_module(name).new_event_loop for name in ("asyncio", "uvloop") if importlib.util.find_spec(name)
+]
 
 
 @contextlib.contextmanager
@@ -227,13 +229,15 @@ worker.run()
 """
 
 
-def test_threads_release_the_connections_of_django(pool: Pool, proxy: Proxy, tmp_path: Path) -> None:
-    env = {**os.environ, "MESH_URL": proxy.url, "PYTHONPATH": str(Path(__file__).parents[1])}
-    with subprocess.Popen([sys.executable, "-c", DJANGO, pool.agent, tmp_path / "app.db"], env=env) as process:
-        try:
-            assert [pool.result(pool.submit(maxRetries=0)) for _ in range(2)] == [[6, 0]] * 2
-        finally:
-            process.kill()
+if importlib.util.find_spec("django"):
+
+    def test_threads_release_the_connections_of_django(pool: Pool, proxy: Proxy, tmp_path: Path) -> None:
+        env = {**os.environ, "MESH_URL": proxy.url, "PYTHONPATH": str(Path(__file__).parents[1])}
+        with subprocess.Popen([sys.executable, "-c", DJANGO, pool.agent, tmp_path / "app.db"], env=env) as process:
+            try:
+                assert [pool.result(pool.submit(maxRetries=0)) for _ in range(2)] == [[6, 0]] * 2
+            finally:
+                process.kill()
 
 
 @pytest.mark.parametrize("new_loop", LOOPS)
@@ -259,3 +263,22 @@ def test_a_waiting_job_leaves_once_it_has_no_timer(pool: Pool, proxy: Proxy, new
         pool.parked(pool.submit())
         until("the handler's end", lambda: "left" in log)
     assert log == ["polled", "left"]
+
+
+if importlib.util.find_spec("opentelemetry"):
+
+    def test_a_child_continues_the_span_of_its_parent(pool: Pool) -> None:
+        trace = importlib.import_module("opentelemetry.trace")
+        tracer = importlib.import_module("opentelemetry.sdk.trace").TracerProvider().get_tracer("test")
+
+        def current(_: None, job: Job) -> str:
+            return f"{trace.get_current_span().get_span_context().trace_id:032x}"
+
+        async def handler(_: None, job: AsyncJob) -> list[str]:
+            with tracer.start_as_current_span("own") as span:
+                own = f"{span.get_span_context().trace_id:032x}"
+                return [own, await job.child("inner", pool.agent, type="current")]
+
+        pool.start(handler, current=current)
+        own, inner = pool.result(pool.submit())
+        assert own == inner
