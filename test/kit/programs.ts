@@ -3,8 +3,8 @@
 import type PACKAGES from './programs.json'
 import { findProgram } from './search-path.ts'
 
-/** `programs.json` maps each program to the Debian package that `.ci/run` installs for it. It lacks the two Pythons. */
-export type Program = keyof typeof PACKAGES | 'mcp-python' | 'package-python'
+/** `programs.json` maps each program to the Debian package that `.ci/run` installs for it. It lacks the Pythons. */
+export type Program = keyof typeof PACKAGES | 'mcp-python' | 'newest-python' | 'package-python'
 
 /** Matches the full title of a test that is skipped because a program is missing. */
 export const MISSING_PROGRAM = /\[not installed: [^\]]+\]/

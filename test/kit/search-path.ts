@@ -23,12 +23,13 @@ const FOLDERS = FULL_PATH.split(delimiter).filter((folder) => folder !== '')
 const ALWAYS_PRESENT = ['npm', 'npx', 'sh']
 
 /**
- * The variables that override the path of a program. `mcp-python` is a Python that has the package `mcp`, and
- * `package-python` one that has those in python/environment.txt.
+ * The variables that override the path of a program. `mcp-python` is a Python that has the package `mcp`.
+ * `package-python` has the packages in python/environment.txt, and `newest-python` those in environment-newest.txt.
  */
 export const PATH_VARIABLES: Readonly<Record<string, string>> = {
   chromium: 'CHROMIUM',
   'mcp-python': 'MCP_PYTHON',
+  'newest-python': 'NEWEST_PYTHON',
   'package-python': 'PACKAGE_PYTHON'
 }
 

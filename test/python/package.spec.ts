@@ -6,9 +6,15 @@ import { pathToFileURL } from 'node:url'
 import { temporaryFolder } from '../kit/folder.ts'
 import { needs, packagePython } from '../kit/programs.ts'
 import { ROOT } from '../kit/project.ts'
+import { findProgram } from '../kit/search-path.ts'
 
 const PACKAGE = join(ROOT, 'python')
 const ENV = { ...process.env, MESH_NODE: process.execPath, PYTHONDONTWRITEBYTECODE: '1' }
+const PYTEST = ['pytest', '-q', '-rs', '--tb=short', '-p', 'no:cacheprovider']
+/** CI has every optional library, so a skipped test is a fault there. */
+const ALL_PASSED = process.env['CI'] ? /^\d+ passed(?!.*skipped)/m : /^\d+ passed/m
+/** The tests of code that reads annotations, bytecode or asyncio's state, and one run of a whole worker. */
+const VERSION_SENSITIVE = ['annotations', 'cancellations', 'closures', 'manual']
 
 /** Resolves with the standard output. A failure has all output in its message. */
 function run(program: string, args: string[], cwd: string): Promise<string> {
@@ -20,9 +26,9 @@ function run(program: string, args: string[], cwd: string): Promise<string> {
 }
 
 const tool = (...args: string[]) => run(packagePython(), ['-m', ...args], PACKAGE)
-const pytest = (...tests: string[]) => tool('pytest', '-q', '-rs', '--tb=short', '-p', 'no:cacheprovider', ...tests)
+const pytest = (...tests: string[]) => tool(...PYTEST, ...tests)
 
-/** Installs with the environment's own hatchling and httpx, so it needs no registry. */
+/** Installs with the environment's own hatchling and dependencies, so it needs no registry. */
 async function assertInstalls(requirement: string, folder: string): Promise<void> {
   const target = join(folder, 'installed')
   await tool('pip', 'install', '--no-index', '--no-build-isolation', '--no-deps', '--target', target, requirement)
@@ -31,8 +37,11 @@ async function assertInstalls(requirement: string, folder: string): Promise<void
   assert.ok((await readdir(join(target, 'phoenix_mesh'))).includes('py.typed'))
   const program = `
 import importlib.metadata, sys, phoenix_mesh
-print(phoenix_mesh.__version__, importlib.metadata.requires("phoenix-mesh"), "pydantic" in sys.modules)`
-  assert.equal(await run(packagePython(), ['-c', program], target), `${version} ['httpx<1,>=0.27'] False\n`)
+print(phoenix_mesh.__version__, importlib.metadata.requires("phoenix-mesh"), {"pydantic", "pytest"} & set(sys.modules))`
+  const printed = await run(packagePython(), ['-c', program], target)
+  assert.equal(printed, `${version} ['httpx<1,>=0.27', 'websockets>=15'] set()\n`)
+  const fixtures = await run(packagePython(), ['-m', 'pytest', '--fixtures', '-p', 'no:cacheprovider'], target)
+  assert.match(fixtures, /^mesh_node /m, 'pytest finds the plugin')
 }
 
 function copyPackage(folder: string): Promise<void> {
@@ -56,9 +65,12 @@ needs('package-python').describe('the Python package', function () {
   })
 
   it('passes pytest [slow]', async () => {
-    const output = await pytest()
-    // CI has every optional library, so a skipped test is a fault there.
-    assert.match(output, process.env['CI'] ? /^\d+ passed(?!.*skipped)/m : /^\d+ passed/m)
+    assert.match(await pytest(), ALL_PASSED)
+  })
+
+  needs('newest-python').it('passes the tests that depend on the version with the newest Python [slow]', async () => {
+    const files = VERSION_SENSITIVE.map((name) => `tests/test_${name}.py`)
+    assert.match(await run(findProgram('newest-python')!, ['-m', ...PYTEST, ...files], PACKAGE), ALL_PASSED)
   })
 
   it('installs from node_modules in a project that ignores that folder [slow]', async () => {
