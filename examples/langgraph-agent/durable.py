@@ -39,4 +39,4 @@ def tool_as_step(request: ToolCallRequest, execute: Callable[[ToolCallRequest], 
     job, call = cast(Context, request.runtime.context).job, request.tool_call
     # The id comes from a stored reply, so it is the same in every attempt. Some providers reuse ids in later replies.
     name = f"{call['name']} {request.runtime.config['metadata']['langgraph_step']} {call['id']}"
-    return job.step(name, lambda: execute(request))
+    return job.step(name, execute, request)
