@@ -284,8 +284,10 @@ class Channel:
         self._socket.send(b'{"op":"commands","job":%d,"request":%s}' % (self._number, request))
 
     def _check(self) -> None:
-        self._recheck = None
-        self.flush()
+        is_unchanged = not (self._is_reacting or self._has_news) and self._listener.state().get("busy")
+        self._recheck = self._loop.call_later(_RECHECK_SECONDS, self._check) if is_unchanged else None
+        if not is_unchanged:
+            self.flush()
 
     async def send_part(self, index: int, plain: Any) -> None:
         """Returns once the stream's reader has room for the part, or the attempt is over."""

@@ -333,6 +333,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.awaited = awaited
     if (isIdle) this.idle.add(send)
     else if (this.idle.size > 0) this.idle.delete(send)
+    // A job that waits on its worker is no load, and must not keep later jobs back.
+    if (isIdle && send.attempt !== undefined) this.#runner.sender.unlimit(send.attempt)
     if (!isIdle || send.undo !== undefined || send.draft!.extra?.deadline !== undefined) return
     // The default ttl counts from the end of a wait. The table sees only the waits of parked jobs.
     const { clock, limits } = this.#components.sending

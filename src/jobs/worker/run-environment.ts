@@ -1,5 +1,6 @@
 /** Supplies a run's machine with the codecs and policies that live outside `core/`. */
 
+import { getHeapStatistics } from 'node:v8'
 import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -17,11 +18,15 @@ import { olderVoter } from '../records.ts'
 import { decodeStepError } from './step-error.ts'
 import { decodeStepValue, encodeStepValue } from './step-value.ts'
 
+/** About 16,000 waiting runs. */
+const MAX_OUTSIDE_BYTES = 512 * 2 ** 20
+
 /** The runs of one worker share it. */
 export function runEnvironment(clock: Clock, random: Random, messageBytes: number): RunEnvironment {
   return {
     messageBytes,
     waitingBytes: 0,
+    maxOutsideBytes: Math.min(MAX_OUTSIDE_BYTES, getHeapStatistics().heap_size_limit / 4),
     defaultMaxDuration: DEFAULT_MAX_DURATION_MS,
     drainTimeout: DRAIN_TIMEOUT_MS,
     attemptOver: ATTEMPT_OVER,

@@ -119,6 +119,8 @@ export interface RunEnvironment {
   readonly messageBytes: number
   /** The estimated memory of the worker's runs that have given up their slots. */
   waitingBytes: number
+  /** The limit of `waitingBytes` for a run of an outside worker. One gateway serves many such workers. */
+  readonly maxOutsideBytes: number
   readonly defaultMaxDuration: number
   readonly drainTimeout: number
   /** What a call rejects with once its handler has ended the attempt. */

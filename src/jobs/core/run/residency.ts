@@ -11,6 +11,8 @@ import type { Wakers } from './waits.ts'
 /** The memory of the runs that wait on one worker, and the estimate for one without its data and entries. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
 const RUN_BYTES = 65_536
+/** The measured size of a run at a gateway, where its handler takes no memory. */
+const OUTSIDE_RUN_BYTES = 32_768
 /** A run that neither this worker nor the leader has room for goes back to the voters for this long. */
 const POSTPONE_MS = 10_000
 /** A run that has waited this long has shown that it does not crash its worker. A shorter wait is not worth parking. */
@@ -110,7 +112,7 @@ export class Residency {
       run.post({ kind: 'interrupt', abort: REPLAYED_AGAIN, delay: 0 })
     else if (this.state === 'reclaiming' || this.#keepsSlot()) return
     else if (this.#idle !== undefined) this.#parkLater(this.#idle.since)
-    else if (run.env.waitingBytes + this.#bytes <= MAX_WAITING_BYTES || !mayRestart) this.#release()
+    else if (run.env.waitingBytes + this.#bytes <= this.#maxBytes || !mayRestart) this.#release()
     else if (!run.waits.isBusy && !this.#park(true)) this.#leave(CROWDED, POSTPONE_MS)
   }
 
@@ -120,8 +122,13 @@ export class Residency {
     this.place = undefined
   }
 
+  get #maxBytes(): number {
+    return this.#run.facts.adapter.isInProcess ? MAX_WAITING_BYTES : this.#run.env.maxOutsideBytes
+  }
+
   get #bytes(): number {
-    return RUN_BYTES + this.#run.facts.bytes + this.#run.journal.bytes
+    const { facts, journal } = this.#run
+    return (facts.adapter.isInProcess ? RUN_BYTES : OUTSIDE_RUN_BYTES) + facts.bytes + journal.bytes
   }
 
   /** If the only open calls are waits that the handler does not await, it is running code outside any step. */
