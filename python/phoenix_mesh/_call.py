@@ -75,7 +75,6 @@ class Call:
         self._action = action
         self._runs_handler = runs_handler
         self._seconds = math.inf if timeout is None else milliseconds(timeout, "`timeout`") / 1000
-        self._is_first = True
         self.restart()
         self.trace = _traces.current()
         self.is_uncertain = False
@@ -156,11 +155,9 @@ class Call:
         silence = min(request.silence, self.left + GRACE_SECONDS)
         timeout = httpx.Timeout(silence, connect=min(silence, CONNECT_SECONDS))
         extensions = {DEADLINE: self._deadline + GRACE_SECONDS}
-        # A call may poll for days, so only its first request is logged.
-        is_logged, self._is_first = self._is_first, False
         headers = {**self.trace, **request.headers}
         response: httpx.Response = yield from self._perform(
-            Open(request.method, request.url, headers, request.content, timeout, extensions, is_logged)
+            Open(request.method, request.url, headers, request.content, timeout, extensions)
         )
         if response.is_success:
             return response

@@ -29,35 +29,6 @@ class Open:
     content: bytes
     timeout: httpx.Timeout
     extensions: dict[str, Any]
-    is_logged: bool
-    """httpx logs the request at INFO. Only the private method `_transport_for_url()` leads past that."""
-
-    def request(self, client: httpx.Client | httpx.AsyncClient) -> httpx.Request:
-        return client.build_request(**{name: value for name, value in vars(self).items() if name != "is_logged"})
-
-    def send(self, client: httpx.Client) -> httpx.Response:
-        request = self.request(client)
-        if self.is_logged:
-            return client.send(request, stream=True)
-        for hook in client.event_hooks["request"]:
-            hook(request)
-        return _received(client, request, client._transport_for_url(request.url).handle_request(request))
-
-    async def send_async(self, client: httpx.AsyncClient) -> httpx.Response:
-        request = self.request(client)
-        if self.is_logged:
-            return await client.send(request, stream=True)
-        for hook in client.event_hooks["request"]:
-            await hook(request)
-        return _received(client, request, await client._transport_for_url(request.url).handle_async_request(request))
-
-
-def _received(
-    client: httpx.Client | httpx.AsyncClient, request: httpx.Request, response: httpx.Response
-) -> httpx.Response:
-    response.request = request
-    client.cookies.extract_cookies(response)
-    return response
 
 
 class Read:
@@ -116,7 +87,7 @@ class Driver:
                 try:
                     if isinstance(effect, Open):
                         response.close()
-                        response = outcome = effect.send(client)
+                        response = outcome = client.send(client.build_request(**vars(effect)), stream=True)
                         chunks = response.iter_bytes()
                     elif isinstance(effect, Pause):
                         response.close()
@@ -157,7 +128,7 @@ class AsyncDriver:
                     try:
                         if isinstance(effect, Open):
                             await response.aclose()
-                            response = outcome = await effect.send_async(client)
+                            response = outcome = await client.send(client.build_request(**vars(effect)), stream=True)
                             chunks = response.aiter_bytes()
                         elif isinstance(effect, Pause):
                             await response.aclose()

@@ -130,7 +130,7 @@ def test_waiting_for_an_agent_without_workers_warns_once(
     assert [agent in message for message in caplog.messages] == [True]
 
 
-def test_a_call_logs_only_its_first_request(
+def test_a_call_does_not_log_its_requests(
     mesh: Mesh, proxy: Proxy, agent: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_job_calls, "POLL_SECONDS", 0.01)
@@ -142,7 +142,7 @@ def test_a_call_logs_only_its_first_request(
         proxy.fault = lambda _request: "refuse" if len(proxy.requests) < 4 else None
         call()
         assert len(proxy.requests) >= 4
-        assert [one.name for one in caplog.records].count("httpx") == 1
+        assert [one.name for one in caplog.records].count("httpx") == 0
 
 
 def test_a_lost_answer_does_not_repeat_a_submission_or_a_notification(mesh: Mesh, proxy: Proxy, text: str) -> None:
