@@ -102,6 +102,23 @@ def test_a_cancellation_outlasts_its_gateway(pool: Pool, cluster: Cluster) -> No
     assert pool.result(id) == [None, None]
 
 
+def test_a_replay_that_cancels_a_call_only_for_its_timing_starts_again(pool: Pool) -> None:
+    runs: list[None] = []
+
+    async def handler(_: None, job: AsyncJob) -> str:
+        runs.append(None)
+        await asyncio.sleep(0.01)
+        asking = asyncio.create_task(job.step("ask", lambda: "tea"))
+        await asyncio.sleep(0)
+        draft = "late" if len(runs) == 2 and asking.cancel() else await asking
+        await asyncio.sleep(SECONDS)
+        await job.step("show", list)
+        return job.postpone(0) if len(runs) == 1 else draft
+
+    pool.start(handler)
+    assert (pool.result(pool.submit()), len(runs)) == ("tea", 3)
+
+
 def test_a_retry_for_a_cancellation_gets_the_stored_value(pool: Pool) -> None:
     may_end = threading.Event()
 
