@@ -58,6 +58,7 @@ needs('git', 'tar', 'package-python').describe('the Python package beside 0.4.0 
       assert.deepEqual(JSON.parse(customer.output), {
         job: [['reserved', 'confirmed'], RESULT, 'succeeded'],
         duplicate: true,
+        hurry: 'cancelled',
         cancel: true,
         cancelled: 'ERR_ABORTED',
         request: 4,

@@ -23,6 +23,7 @@ with Mesh() as mesh:
                 job.notify("confirm", True, id="once")
     got["job"] = [progress[-2:], job.result(), job.get(steps=True).state]
     got["duplicate"] = mesh.submit("shop", type="async", id="confirmed").is_duplicate
+    got["hurry"] = mesh.submit("shop", type="hurry", max_retries=0).result()
 
     absent = mesh.submit("absent")
     try:

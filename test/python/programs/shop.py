@@ -116,6 +116,23 @@ async def hold(_: None, job: AsyncJob) -> str:
 
 
 @worker.handler
+async def hurry(_: None, job: AsyncJob) -> str:
+    has_begun, may_end = asyncio.Event(), asyncio.Event()
+
+    async def slow() -> None:
+        has_begun.set()
+        await may_end.wait()
+
+    call = asyncio.ensure_future(job.step("slow", slow))
+    await has_begun.wait()
+    call.cancel()
+    await asyncio.wait([call])
+    result = await job.step("instead", lambda: "cancelled" if call.cancelled() else "finished")
+    may_end.set()
+    return result
+
+
+@worker.handler
 def double(number: int, job: Job) -> int:
     return 2 * number
 
