@@ -1,4 +1,4 @@
-"""Runs the first two programs of the manual."""
+"""Runs the programs of the manual."""
 
 import os
 import re
@@ -7,10 +7,12 @@ import sys
 
 from cluster import PATIENCE_SECONDS, ROOT, Proxy
 
+PAGE = (ROOT / "docs/python.md").read_text(encoding="utf-8")
+PROGRAMS = {name: text for text, name in re.findall(r"```python\n(# (\w+\.py)\n.*?)```", PAGE, re.DOTALL)}
+
 
 def test_the_worker_and_its_submitter(proxy: Proxy) -> None:
-    page = (ROOT / "docs/python.md").read_text(encoding="utf-8")
-    worker, submitter, _ = re.findall(r"```python\n(# \w+\.py\n.*?)```", page, re.DOTALL)
+    worker, submitter = PROGRAMS["writer.py"], PROGRAMS["submit.py"]
     env = {**os.environ, "MESH_URL": proxy.url, "PYTHONPATH": str(ROOT / "python"), "PYTHONUTF8": "1"}
     with subprocess.Popen([sys.executable, "-c", worker], env=env) as process:
         try:

@@ -31,7 +31,9 @@ export async function pythonErrors(blocks: readonly Block[]): Promise<string[]> 
       await copyFile(scope, join(folder.path, `${module}.pyi`))
       origins.set(`${module}.pyi`, scope)
     }
-    const file = `${module}_${block.line}.py`
+    // A named block keeps its name, so that other blocks can import it.
+    const name = fileNameOf(block)
+    const file = name === undefined || origins.has(name) ? `${module}_${block.line}.py` : name
     await writeFile(join(folder.path, file), sourceOf(block, hasScope ? `from ${module} import *` : ''))
     origins.set(file, block.page)
   }
