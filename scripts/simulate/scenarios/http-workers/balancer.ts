@@ -1,11 +1,12 @@
 /** A round-robin balancer in front of gateways that serve HTTP workers. */
 
 import { type JobAction, routeOf } from '../../../../protocols/http2/resources.ts'
-import type { Clock } from '../../../../src/base/ports.ts'
+import type { Clock, Timer } from '../../../../src/base/ports.ts'
 import { CallsInFlight } from '../../../../src/gateways/calls-in-flight.ts'
 import type { Gateway, GatewayComponents } from '../../../../src/gateways/gateway.ts'
 import type { HttpExchange } from '../../../../src/gateways/http2/listener/exchange.ts'
 import { WorkerRoutes } from '../../../../src/gateways/http2/workers/worker-routes.ts'
+import { Connection } from './connection.ts'
 
 const CALLER = 'anonymous'
 const BAD_GATEWAY: Response = { status: 502, headers: {}, body: '' }
@@ -23,16 +24,43 @@ export interface Response {
 /** The production routes of workers, without the HTTP server. */
 export class WorkerGateway implements Gateway {
   readonly #calls = new CallsInFlight()
+  readonly connections: Connection[] = []
+  readonly #timers = new Set<Timer>()
+  #components: GatewayComponents | undefined
   #routes: WorkerRoutes | undefined
 
   async start(components: GatewayComponents): Promise<void> {
-    this.#routes = new WorkerRoutes(components, this.#calls, { [CALLER]: ['*'] })
+    const after: Clock['after'] = (ms, fn) => {
+      const timer = components.clock.after(ms, () => this.#timers.delete(timer) && fn())
+      this.#timers.add(timer)
+      return { cancel: () => this.#timers.delete(timer) && timer.cancel() }
+    }
+    const clock = Object.assign(Object.create(components.clock), { after })
+    this.#components = Object.create(components, { clock: { value: clock } })
+    this.#routes = new WorkerRoutes(this.#components!, this.#calls, { [CALLER]: ['*'] })
+  }
+
+  /** An open pool or channel always has a timer, an assignment or an instance. */
+  inventory(agent: string): Record<'assignments' | 'timers' | 'instances', number> {
+    const instances = Array.from(this.#components!.agents(agent)).filter(({ local }) => local).length
+    return { assignments: this.#routes!.assignments.size, timers: this.#timers.size, instances }
+  }
+
+  accept(agent: string, clock: Clock, latency: () => number): Connection {
+    const connection = new Connection(clock, this.#components!.clock, latency)
+    this.connections.push(connection)
+    this.#routes!.serveChannel(connection.socket, CALLER, agent)
+    return connection
   }
 
   async serve(exchange: HttpExchange): Promise<void> {
     const route = routeOf(exchange.path) as { agent?: string; id: string; action: JobAction }
     if (route.agent === undefined) await this.#routes!.update(exchange, CALLER, route.id, route.action, MAX_BODY_BYTES)
     else this.#routes!.pull(exchange, CALLER, route.agent)
+  }
+
+  handOver(): Promise<void> | undefined {
+    return this.#routes!.handOver()
   }
 
   drain(): Promise<void> {
@@ -61,9 +89,18 @@ export class Balancer {
     return new Promise((resolve) => this.#clock.after(ms, resolve))
   }
 
+  /** Returns undefined if the next gateway is unreachable. */
+  connect(agent: string, latency: () => number): Connection | undefined {
+    return this.reachable.get(this.#nextHost())?.accept(agent, this.#clock, latency)
+  }
+
+  #nextHost(): number {
+    return this.#hosts[this.#turn++ % this.#hosts.length]!
+  }
+
   /** The response is lost if its gateway has become unreachable meanwhile. */
   post(path: string, data: unknown, wait: number): Promise<Response> {
-    const host = this.#hosts[this.#turn++ % this.#hosts.length]!
+    const host = this.#nextHost()
     const gateway = this.reachable.get(host)
     if (gateway === undefined) return Promise.resolve(BAD_GATEWAY)
     const { promise, resolve } = Promise.withResolvers<Response>()

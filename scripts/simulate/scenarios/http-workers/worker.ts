@@ -5,16 +5,33 @@ import type { Cluster } from './cluster.ts'
 
 export const AGENT = 'writer'
 export const STEPS = [0, 1, 2]
-const RETRY_MS = 100
+export const STEP_MS = [5, 300, 2_000]
+export const RETRY_MS = 100
+
+export interface JobData {
+  /** The number of progress values after each step. */
+  readonly parts: number
+  /** It is also the value of one step. */
+  readonly padding: string
+}
 
 export class Worker {
   /** The id of each job that it has begun, and the name of each step that it has paid for. */
   readonly work: string[] = []
   isStopped = false
-  readonly #cluster: Cluster
+  readonly cluster: Cluster
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster
+    this.cluster = cluster
+  }
+
+  stop(): void {
+    this.isStopped = true
+  }
+
+  record(work: string): void {
+    this.cluster.note(`run ${work}`)
+    this.work.push(work)
   }
 
   async run(): Promise<void> {
@@ -25,21 +42,22 @@ export class Worker {
       if ((await this.#insist(`/jobs/${id}/extend`, undefined, 0)).status === 410) continue
       const job = { path: `/jobs/${id}`, isOver: false }
       void this.#keepLease(job)
-      await this.#handle(job.path, event.id)
+      await this.#handle(job.path, event.id, event.data)
       job.isOver = true
     }
   }
 
-  async #handle(path: string, id: string): Promise<void> {
-    const cluster = this.#cluster
-    this.work.push(id)
+  async #handle(path: string, id: string, { parts }: JobData): Promise<void> {
+    const { cluster } = this
+    this.record(id)
     for (const step of STEPS) {
       if ((await this.#insist(`${path}/step?name=${step}`)).status === 204) {
-        this.work.push(`${id}/${step}`)
-        await cluster.balancer.sleep(cluster.chance.pick([5, 300, 2_000]))
+        this.record(`${id}/${step}`)
+        await cluster.balancer.sleep(cluster.chance.pick(STEP_MS))
         await this.#insist(`${path}/store?name=${step}`, step)
       }
-      await this.#insist(`${path}/progress?index=${step}`, step)
+      for (let index = step * parts; index < (step + 1) * parts; index++)
+        await this.#insist(`${path}/progress?index=${index}`, index)
     }
     await this.#insist(`${path}/reply`, id)
   }
@@ -50,10 +68,10 @@ export class Worker {
 
   async #insist(path: string, data?: unknown, wait = 1): Promise<Response> {
     for (;;) {
-      const response = await this.#cluster.balancer.post(path, data, wait)
-      if (response.status > 204) this.#cluster.note(`${path.split('/').at(-1)}: ${response.status} ${response.body}`)
+      const response = await this.cluster.balancer.post(path, data, wait)
+      if (response.status > 204) this.cluster.note(`${path.split('/').at(-1)}: ${response.status} ${response.body}`)
       if (response.status < 500 || this.isStopped) return response
-      await this.#cluster.balancer.sleep(RETRY_MS)
+      await this.cluster.balancer.sleep(RETRY_MS)
     }
   }
 }
