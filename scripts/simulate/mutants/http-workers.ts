@@ -10,8 +10,8 @@ export const httpWorkers: readonly Mutant[] = [
     name: 'a gateway does not ask the leader for the holder of a job',
     soon: true,
     file: 'src/gateways/http2/workers/assignment-router.ts',
-    find: 'await this.#takeOver(key, caller, ticket, onlyAsks ? undefined : holder)',
-    replace: 'undefined'
+    find: 'const open = this.#takeovers.get(key)',
+    replace: 'const open = Promise.resolve(undefined)'
   },
   {
     ...TAKEOVER,
@@ -47,5 +47,12 @@ export const httpWorkers: readonly Mutant[] = [
     file: 'src/gateways/http2/workers/worker-pool.ts',
     find: '(await assignment.hold(stored, RECORD_MS)) !== PENDING',
     replace: 'true'
+  },
+  {
+    ...TAKEOVER,
+    name: 'a gateway keeps its channels while it cannot reach the leader',
+    file: 'src/gateways/http2/workers/worker-socket.ts',
+    find: ' || this.#isStranded()',
+    replace: ''
   }
 ]

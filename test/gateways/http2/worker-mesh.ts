@@ -66,7 +66,10 @@ export async function workerMesh(...names: string[]) {
   const front = await run(voter.agent('front'))
   return {
     ...{ world, run, start, pull, begin },
+    front,
     jobs: voter.jobs,
+    balancerOf: (name: string) => hosts.get(name)!.balancer,
+    instancesAt: (name: string) => hosts.get(name)!.balancer.reachable.get(0)!.inventory('worker').instances,
     submit: () => run(front.send('worker', null, { ...REPLICATED, id: 'job' })),
     /** Begins a drain. */
     leave: (name: string) => void hosts.get(name)!.node.stop(),

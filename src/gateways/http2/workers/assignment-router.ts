@@ -22,6 +22,7 @@ import { applyRequest, GONE, gone, isWait, refusal, type WorkerRequest } from '.
 
 /** In place of a holder: the leader runs 0.2.0, so an attempt ends with its gateway. */
 const OLD_LEADER = ''
+const NO_ATTEMPT = '-'
 const HOLDER_GONE = 'The gateway that leased the job has stopped.'
 const MAX_MOVED = 4_096
 /** The most gateways that one request tries before it gets 503. */
@@ -32,6 +33,8 @@ const ANSWER_MS = 3_000
 const JOIN_MS = 5_000
 /** The timeout for work that is not a replicated job. Its parts may wait for a slow reader. */
 const MAX_FORWARD_MS = 300_000
+/** The least time between two probes of the leader. */
+const PROBE_MS = 1_000
 
 export interface AssignmentRouterHost {
   /** The assignments that this gateway holds, by `leaseKeyOf`. */
@@ -60,6 +63,8 @@ export class AssignmentRouter {
   readonly #moved = new BoundedMap<string, string>(MAX_MOVED)
   /** The open calls to the leader. A worker's heartbeat and its next request often arrive together. */
   readonly #takeovers = new Map<string, Promise<string | undefined>>()
+  /** The latest probe of the leader. `at` is in monotonic ms. */
+  #probe = { at: Number.NEGATIVE_INFINITY, isOpen: false }
 
   constructor(components: GatewayComponents, host: AssignmentRouterHost) {
     this.#components = components
@@ -107,6 +112,19 @@ export class AssignmentRouter {
       this.#moved.touch(key, (holder = next))
     }
     return unreachable()
+  }
+
+  /** For how many ms the leader has not answered this gateway. Each call may start a probe, which names no attempt. */
+  silenceOfLeader(agent: string): number {
+    const { clock, takeOver } = this.#components
+    const elapsed = clock.monotonic() - this.#probe.at
+    if (this.#probe.isOpen) return elapsed
+    if (elapsed < PROBE_MS) return 0
+    const probe = (this.#probe = { at: clock.monotonic(), isOpen: true as boolean })
+    const end = (): unknown => (probe.isOpen = false)
+    const call = { agent, id: NO_ATTEMPT, key: NO_ATTEMPT, from: undefined, isReplayed: false }
+    takeOver({ ...call, instance: async () => '', isWanted: () => !this.#host.isLeaving }).then(end, end)
+    return 0
   }
 
   /** A gateway that is joining or leaving also misses live peers. A worker on the command route repeats its request. */
@@ -202,6 +220,11 @@ export class AssignmentRouter {
       isReplayed: ticket.commands === true,
       isWanted: () => clock.monotonic() < deadline
     })
+      .then((found) => {
+        // A probe may be waiting behind the takeovers of thousands of jobs.
+        this.#probe.at = clock.monotonic()
+        return found
+      })
       .catch((error: unknown) => {
         if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return OLD_LEADER
         throw new MeshError('ERR_NO_QUORUM', `${(error as Error).message} Repeat the request.`, { cause: error })

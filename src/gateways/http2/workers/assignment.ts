@@ -45,7 +45,7 @@ export interface Liveness {
 /** The channel that carries an assignment's requests. */
 export interface Carrier {
   readonly liveness: Liveness
-  /** The assignment has a new event, or is interrupted. */
+  /** The assignment has a new event, is interrupted, or has another carrier. */
   changed(): void
 }
 
@@ -167,6 +167,7 @@ export class Assignment {
   /** While it has a carrier, every sign of life of that worker restarts the lease. */
   carry(carrier: Carrier | undefined): void {
     this.#movedAt = this.#aliveAt()
+    if (carrier !== undefined) this.carrier?.changed()
     this.carrier = carrier
   }
 
@@ -181,6 +182,15 @@ export class Assignment {
 
   get isInterrupted(): boolean {
     return this.#over || this.context.signal.aborted
+  }
+
+  get isUnconfirmed(): boolean {
+    return this.#isUnconfirmed && !this.#over
+  }
+
+  /** Whether the worker has asked for the `description`. */
+  get isBeingFetched(): boolean {
+    return this.description !== undefined && this.#movedAt > Number.NEGATIVE_INFINITY
   }
 
   /** Whether another gateway could continue the assignment without losing an outcome. */
@@ -256,7 +266,7 @@ export class Assignment {
 
   /** The worker will not start it. Work that its sender cannot take back stays, because the worker may yet run it. */
   withdrawIfUnconfirmed(): void {
-    if (this.#isUnconfirmed && !this.#over && this.isReturnable) this.withdraw(RETURNED)
+    if (this.isUnconfirmed && this.isReturnable) this.withdraw(RETURNED)
   }
 
   /** Whether its sender takes it back without counting an attempt. */
@@ -406,6 +416,7 @@ export class Assignment {
   }
 
   #expire(): void {
+    if (this.carrier !== undefined) this.withdrawIfUnconfirmed()
     if (this.takeInterruption() !== undefined || this.#patientHolds > 0) return
     const message = `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
     // Reported as a lost worker instead of a handler error, so that the sender counts a crash.

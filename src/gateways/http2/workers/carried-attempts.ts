@@ -67,6 +67,10 @@ export class CarriedAttempts {
   readonly #host: CarriedAttemptsHost
   readonly #attempts = new Map<number, CarriedAttempt>()
   readonly #changed = new Set<CarriedAttempt>()
+  /** The attempts that are being looked up. The worker may give one up meanwhile. */
+  readonly #attaching = new Set<number>()
+  /** The jobs that were too large to carry, until the worker confirms them on the routes. */
+  readonly #offered = new Set<Assignment>()
   readonly #lookups = new Set<() => Promise<void>>()
   #openLookups = 0
   #isClosed = false
@@ -80,6 +84,18 @@ export class CarriedAttempts {
     return this.#openLookups > 0
   }
 
+  get hasReplicatedJob(): boolean {
+    return this.#attempts.values().some(({ assignment }) => assignment.run !== undefined)
+  }
+
+  offer(assignment: Assignment): void {
+    this.#offered.add(assignment)
+  }
+
+  forgetConfirmedOffers(): void {
+    for (const assignment of this.#offered) if (!assignment.isUnconfirmed) this.#offered.delete(assignment)
+  }
+
   add(job: number, id: string, assignment: Assignment): void {
     const { liveness, flushSoon } = this.#host
     const attempt = new CarriedAttempt(job, id, assignment, liveness, this.#changed, flushSoon)
@@ -91,9 +107,10 @@ export class CarriedAttempts {
 
   attach(job: number, id: string): void {
     if (this.#lookups.size >= MAX_QUEUED_LOOKUPS) return void this.#tell('detached', job)
+    this.#attaching.add(job)
     this.#lookUp(async () => {
       const found = await this.#host.locate(id, true)
-      if (this.#isClosed) return
+      if (!this.#attaching.delete(job)) return
       if (typeof found === 'string' || found.channel === undefined) return this.#tell('detached', job)
       this.add(job, id, found)
       this.#tell('attached', job)
@@ -101,6 +118,7 @@ export class CarriedAttempts {
   }
 
   detach(job: number): void {
+    this.#attaching.delete(job)
     const attempt = this.#attempts.get(job)
     if (attempt === undefined) return
     this.#attempts.delete(job)
@@ -138,17 +156,22 @@ export class CarriedAttempts {
     )
   }
 
-  /** The worker is stopping, so it starts no job that it has not confirmed. */
-  withdrawUnconfirmed(): void {
+  /** Returns the jobs that the worker has not begun. A download does not need the channel, so only `leave` ends it. */
+  withdrawUnconfirmed(isLeaving = false): void {
     for (const { assignment } of this.#attempts.values()) assignment.withdrawIfUnconfirmed()
+    for (const assignment of this.#offered)
+      if (isLeaving || !assignment.isBeingFetched) assignment.withdrawIfUnconfirmed()
   }
 
-  /** The leases go on from the worker's last sign of life. */
+  /** The leases go on from the worker's last sign of life. Later ones do not count for a job that may not have arrived. */
   close(): void {
     this.#isClosed = true
     this.#lookups.clear()
+    this.#attaching.clear()
     this.withdrawUnconfirmed()
+    for (const { job, assignment } of this.#attempts.values()) if (assignment.isUnconfirmed) this.detach(job)
     this.#attempts.clear()
+    this.#offered.clear()
   }
 
   /** Runs at the end of an iteration, because the events of a run that has just moved must not reach its handler. */
@@ -156,7 +179,8 @@ export class CarriedAttempts {
     for (const attempt of this.#changed) {
       this.#changed.delete(attempt)
       if (this.#attempts.get(attempt.job) !== attempt || attempt.isEnding) continue
-      if (attempt.assignment.takeInterruption() === undefined) this.#answer(attempt)
+      if (attempt.assignment.carrier !== attempt) this.#refuse(attempt)
+      else if (attempt.assignment.takeInterruption() === undefined) this.#answer(attempt)
       else void this.#end(attempt)
     }
   }

@@ -355,7 +355,9 @@ export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
   async #record(assignment: Assignment, stored: Promise<void>, offer: Offer): Promise<void> {
     offer.isReady = (await assignment.hold(stored, RECORD_MS)) !== PENDING
     if (offer.isReady) this.#assign()
-    else assignment.withdraw(RETURNED)
+    // A worker on a channel has taken its pull back if it is busy or silent, and no other worker will come here.
+    const isStuck = this.#options.hello !== undefined && offer.subscription === undefined
+    if (!offer.isReady || (isStuck && this.#unassigned.has(assignment))) assignment.withdraw(RETURNED)
   }
 
   #advance(): void {

@@ -98,6 +98,8 @@ export class WorkerRoutes implements AssignmentRouterHost {
       limit: this.#components.decoding,
       checkHost: () => this.checkHost(caller, agent),
       poolOf: (hello) => this.#poolOfChannel(caller, agent, hello, socket),
+      knownPoolOf: (hello) => this.#pools.get(keyOf(caller, specOfChannel(agent, hello), hello)),
+      silenceOfLeader: () => this.#router.silenceOfLeader(agent),
       locate: (id, instance) => this.#locate(caller, id, instance),
       closed: () => this.#sockets.delete(socket)
     })
@@ -111,13 +113,8 @@ export class WorkerRoutes implements AssignmentRouterHost {
   }
 
   #poolOfChannel(caller: string, agent: string, hello: Hello, socket: WorkerSocket): WorkerPool {
-    const { operations, idempotent, maxDuration } = hello
-    const [type, stream] = [operations, operations.filter((one) => one.stream)].map((list) =>
-      list.map((one) => one.type)
-    )
-    const types = operations.length === 0 ? { types: [] } : typesOf(type!, stream!)
     this.#assertStaying()
-    const pool = this.#poolOf(caller, { agent, ...types, idempotent, maxDuration, commands: true }, hello)
+    const pool = this.#poolOf(caller, specOfChannel(agent, hello), hello)
     pool.connect(socket)
     return pool
   }
@@ -192,7 +189,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
   }
 
   keepPool(caller: string, spec: PoolSpec): void {
-    this.#pools.get(JSON.stringify([caller, specOf(spec)]))?.watchIdle()
+    this.#pools.get(keyOf(caller, spec))?.watchIdle()
   }
 
   instanceOf(caller: string, spec: PoolSpec): Promise<string> {
@@ -227,7 +224,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
   #poolOf(caller: string, given: PoolSpec, hello?: Hello): WorkerPool {
     if (this.#stopped) throw stoppedError()
     const spec = specOf(given)
-    const key = JSON.stringify([caller, spec, ...(hello === undefined ? [] : [hello])])
+    const key = keyOf(caller, spec, hello)
     const known = this.#pools.get(key)
     if (known !== undefined) return known
     // A draining node keeps its pools for the assignments that cannot move, but announces no new agent.
@@ -263,6 +260,17 @@ function typesOf(type: readonly string[], stream: readonly string[]): Pick<PoolS
   if (Buffer.byteLength(String([types, streams])) > MAX_TYPES_BYTES)
     throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
   return { types, streams }
+}
+
+/** Throws `ERR_USAGE`. */
+function specOfChannel(agent: string, { operations, idempotent, maxDuration }: Hello): PoolSpec {
+  const [type, stream] = [operations, operations.filter((one) => one.stream)].map((list) => list.map((one) => one.type))
+  const types = operations.length === 0 ? { types: [] } : typesOf(type!, stream!)
+  return { agent, ...types, idempotent, maxDuration, commands: true }
+}
+
+function keyOf(caller: string, spec: PoolSpec, hello?: Hello): string {
+  return JSON.stringify([caller, specOf(spec), hello])
 }
 
 /** Has its members in a fixed order, and no others. */

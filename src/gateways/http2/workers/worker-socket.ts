@@ -18,6 +18,8 @@ import { MAX_RUNNING, type Pull, type WorkerPool } from './worker-pool.ts'
 const HELLO_MS = 10_000
 /** A worker that has been silent for this long gets no jobs until it speaks again. */
 const SILENT_MS = 3_000
+/** How long the leader may be silent before a worker takes its replicated jobs to another gateway. */
+const STRANDED_MS = 5_000
 /** How long the other side has to answer a close frame. */
 const CLOSE_MS = 500
 /** Above this much unsent data, only short items are sent. A worker that reads nothing is dropped at the maximum. */
@@ -41,6 +43,10 @@ export interface WorkerSocketHost {
   readonly limit: DecodeLimit
   /** The pool of this worker alone. Throws unless the caller may host the agent here. */
   poolOf(hello: Hello, socket: WorkerSocket): WorkerPool
+  /** The pool that an earlier connection of this worker has left here. */
+  knownPoolOf(hello: Hello): WorkerPool | undefined
+  /** See `AssignmentRouter.silenceOfLeader`. */
+  silenceOfLeader(): number
   /** Throws unless the caller may still host the agent. */
   checkHost(): void
   locate(id: string, instance: (() => Promise<string>) | undefined): Promise<Assignment | 'elsewhere' | 'over'>
@@ -60,6 +66,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
   #wantedJobs = 0
   /** In monotonic ms. */
   #heardAt: number
+  readonly #openedAt: number
   #isSilent = false
   #isLeaving = false
   #isClosed = false
@@ -72,7 +79,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
   constructor(socket: MessageSocket, host: WorkerSocketHost) {
     this.#socket = socket
     this.#host = host
-    this.#heardAt = host.clock.monotonic()
+    this.#heardAt = this.#openedAt = host.clock.monotonic()
     this.liveness = { at: this.#heardAt }
     this.#timer = host.clock.after(HELLO_MS, () => this.close(new MeshError('ERR_USAGE', 'The worker sent no hello.')))
     socket.on('message', (message: Buffer) => this.#receive(message))
@@ -166,7 +173,10 @@ export class WorkerSocket implements CarriedAttemptsHost {
     this.#timer.cancel()
     this.#timer = this.#host.clock.after(pingIntervalOf(hello.lease), this.#tick)
     Promise.resolve()
-      .then(() => (this.#isLeaving || this.#isClosed ? undefined : this.#openPool().instance()))
+      .then(() => {
+        if (this.#isClosed) return undefined
+        return this.#isLeaving ? this.#retireKnownPool() : this.#openPool().instance()
+      })
       .then(() => {
         this.send('{"kind":"ready"}')
         this.#adjustPulls()
@@ -180,11 +190,17 @@ export class WorkerSocket implements CarriedAttemptsHost {
     return this.#pool
   }
 
+  #retireKnownPool(): undefined {
+    const pool = this.#host.knownPoolOf(this.#hello!)
+    pool?.connect(this)
+    pool?.retire()
+  }
+
   #leave(): void {
     this.#isLeaving = true
     this.#adjustPulls()
     this.#pool?.retire()
-    this.#attempts.withdrawUnconfirmed()
+    this.#attempts.withdrawUnconfirmed(true)
     this.send('{"kind":"left"}')
   }
 
@@ -214,7 +230,10 @@ export class WorkerSocket implements CarriedAttemptsHost {
         this.#pulls.delete(pull)
         assignment.awaitConfirmation(description.length)
         if (isSmall) this.#attempts.add(job, id, assignment)
-        else assignment.description = description
+        else {
+          assignment.description = description
+          this.#attempts.offer(assignment)
+        }
         this.send(`{"kind":"job","job":${job},${isSmall ? `"pulled":${description}` : `"id":"${id}"`}}`)
       }
     }
@@ -222,14 +241,25 @@ export class WorkerSocket implements CarriedAttemptsHost {
     return pull
   }
 
+  /** The leader ends an attempt whose gateway it cannot reach, unless the worker turns to another gateway in time. */
+  #isStranded(): boolean {
+    if (!this.#attempts.hasReplicatedJob || this.#host.silenceOfLeader() < STRANDED_MS) return false
+    // The voters may be away for all gateways, so the worker must not reconnect without a pause.
+    return this.#host.clock.monotonic() - this.#openedAt >= STRANDED_MS / 2
+  }
+
   readonly #tick = (): void => {
     const { clock } = this.#host
     const { lease } = this.#hello!
     const silence = clock.monotonic() - this.#heardAt
-    if (silence > Math.max(lease, SILENT_MS)) return void this.close()
+    if (silence > Math.max(lease, SILENT_MS) || this.#isStranded()) return void this.close()
     this.#timer = clock.after(pingIntervalOf(lease), this.#tick)
     this.#isSilent = silence > SILENT_MS
-    if (this.#isSilent) this.#adjustPulls()
+    if (this.#isSilent) {
+      this.#adjustPulls()
+      this.#attempts.withdrawUnconfirmed()
+    }
+    this.#attempts.forgetConfirmedOffers()
     // A takeover needs an instance, even for a worker that is leaving.
     if (this.#isLeaving && !this.#attempts.isAttaching) this.#pool?.retire()
     if (!this.#hasSent) this.#socket.send('[]')
