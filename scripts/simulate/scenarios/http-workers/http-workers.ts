@@ -107,7 +107,8 @@ class Nemesis extends VoterNemesis {
   async #request({ id: job, data }: Job): Promise<void> {
     const cluster = this.#cluster
     const id = job.replace('job', 'request')
-    await cluster.balancer.sleep(cluster.chance.between(0, 2_000))
+    do await cluster.balancer.sleep(cluster.chance.between(0, 2_000))
+    while (cluster.client.node.agents(AGENT).length === 0)
     const [reply] = await Promise.allSettled([cluster.client.front.request(AGENT, data, { ...PATIENT, id })])
     const work = this.#workOf(id)
     const holds = reply.status === 'fulfilled' && work.length === 1 + STEPS.length
