@@ -24,7 +24,7 @@ export const celery: Solo = async (job) => {
   const replies = createInterface(socket)[Symbol.asyncIterator]()
   const ask = async (command: string): Promise<string> => {
     socket.write(`${command}\r\n`)
-    return (await replies.next()).value
+    return (await replies.next()).value!
   }
   // The results have a database of their own, so its size is their number.
   await ask('SELECT 1')
