@@ -1,5 +1,6 @@
 """Converts the data that other languages read: a job's data, result and progress, and notifications."""
 
+import contextlib
 import dataclasses
 import functools
 import inspect
@@ -147,6 +148,34 @@ def _key(key: object, path: str) -> str:
 
 def from_plain(data: Any, annotation: Any, path: str = "data") -> Any:
     """Builds what the annotation says, and never takes a class from the data. Raises ERR_VALIDATION."""
+    if _has_large_integer([data]):
+        # An annotation may demand an integer, and refuse a float of this size.
+        with contextlib.suppress(MeshError):
+            return _typed(_with_floats(data), annotation, path)
+    return _typed(data, annotation, path)
+
+
+def _has_large_integer(items: abc.Iterable[Any]) -> bool:
+    for one in items:
+        kind = type(one)
+        if kind is int:
+            if not -MAX_SAFE_INTEGER <= one <= MAX_SAFE_INTEGER:
+                return True
+        elif (kind is dict or kind is list) and _has_large_integer(one.values() if kind is dict else one):
+            return True
+    return False
+
+
+def _with_floats(data: Any) -> Any:
+    """JavaScript writes a float from 2^53 to 1e21 as its shortest digits and zeros, which are another integer."""
+    if type(data) is dict:
+        return {key: _with_floats(one) for key, one in data.items()}
+    if type(data) is list:
+        return list(map(_with_floats, data))
+    return float(data) if type(data) is int and MAX_SAFE_INTEGER < abs(data) < 10**21 else data
+
+
+def _typed(data: Any, annotation: Any, path: str) -> Any:
     if (type(data) is annotation and annotation in _JSON_TYPES) or is_any(annotation):
         return data
     if has_codec(annotation) or _models.adapter_for(annotation) is None:
@@ -171,7 +200,7 @@ def _types_in(annotation: Any) -> list[Any]:
 
 def _build(data: Any, annotation: Any, path: str) -> Any:
     if (inner := unwrapped(annotation)) is not annotation:
-        return from_plain(data, inner, path)
+        return _typed(data, inner, path)
     kind, arguments = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
     if is_union(annotation):
         return _build_union(data, arguments, path)
@@ -198,13 +227,13 @@ def _build(data: Any, annotation: Any, path: str) -> Any:
         if not isinstance(data, list) or (is_fixed and len(data) != len(arguments)):
             raise _invalid(path, f"a list of {len(arguments)} items" if is_fixed else "a list")
         kinds = arguments if is_fixed else (arguments[:1] or (Any,)) * len(data)
-        items = [from_plain(one, kinds[index], f"{path}[{index}]") for index, one in enumerate(data)]
+        items = [_typed(one, kinds[index], f"{path}[{index}]") for index, one in enumerate(data)]
         return _construct(lambda: _SEQUENCES.get(kind, kind)(items), kind, path)
     if kind in (abc.Mapping, abc.MutableMapping) or issubclass(kind, dict):
         if not isinstance(data, dict):
             raise _invalid(path, "an object")
         keys, values = (*arguments, Any, Any)[:2]
-        built = {_build_key(key, keys, path): from_plain(one, values, path_to(path, key)) for key, one in data.items()}
+        built = {_build_key(key, keys, path): _typed(one, values, path_to(path, key)) for key, one in data.items()}
         create: Any = kind if issubclass(kind, dict) else dict
         return _construct(lambda: create(built), kind, path)
     return _build_scalar(data, kind, path)
@@ -216,7 +245,7 @@ def _build_union(data: Any, members: tuple[Any, ...], path: str) -> Any:
     problems = []
     for member in members:
         try:
-            return from_plain(data, member, path)
+            return _typed(data, member, path)
         except MeshError as error:
             if error.code != "ERR_VALIDATION":
                 raise
@@ -226,11 +255,11 @@ def _build_union(data: Any, members: tuple[Any, ...], path: str) -> Any:
 
 def _build_key(key: str, annotation: Any, path: str) -> Any:
     try:
-        return from_plain(key, annotation, f"A key of {path}")
+        return _typed(key, annotation, f"A key of {path}")
     except MeshError:
         if not re.fullmatch(r"true|false|null|-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[-+]?[0-9]+)?", key):
             raise
-        return from_plain(json.loads(key), annotation, f"A key of {path}")
+        return _typed(json.loads(key), annotation, f"A key of {path}")
 
 
 def _build_record(data: Any, kind: Any, path: str) -> Any:
@@ -251,7 +280,7 @@ def _build_member(data: Any, kind: Any, name: str, path: str) -> Any:
     # A default of None needs no annotation, which may name a class that only type checkers know.
     if data is None and getattr(kind, name, ...) is None:
         return None
-    return from_plain(data, member_type(kind, name), path_to(path, name))
+    return _typed(data, member_type(kind, name), path_to(path, name))
 
 
 def _build_scalar(data: Any, kind: Any, path: str) -> Any:

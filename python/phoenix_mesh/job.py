@@ -514,4 +514,4 @@ def _result(event: Event, annotation: Any) -> Any:
 
 
 def _notification(event: Event) -> Notification[Any] | None:
-    return Notification(event["name"], data_in(event)) if "name" in event else None
+    return Notification(event["name"], from_plain(data_in(event), Any)) if "name" in event else None
