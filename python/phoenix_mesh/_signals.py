@@ -8,6 +8,8 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ._attempt import FRAME
+
 _NUMBERS = (signal.SIGTERM, signal.SIGINT)
 _earlier: dict[int, Any] = {}
 _forking = threading.local()
@@ -18,7 +20,6 @@ def calling_on_signals(function: Callable[[], None]) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    _watch_forks()
     _earlier.update({number: signal.signal(number, lambda *_: function()) for number in _NUMBERS})
     try:
         yield
@@ -33,17 +34,25 @@ def _restore() -> None:
 
 
 @functools.cache
-def _watch_forks() -> None:
-    """multiprocessing ends a child with SIGTERM. It is blocked until the child has its own handler back."""
+def watch_forks() -> None:
+    """multiprocessing ends a child with SIGTERM. It is blocked until the child has its own handler back.
+
+    A server that embeds the worker has signal handlers too. In a handler's child they would ignore SIGTERM, or pass it
+    to the parent's event loop.
+    """
 
     def block() -> None:
-        _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _NUMBERS if _earlier else ())
+        _forking.is_embedded = not _earlier and FRAME.get() is not None
+        _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _NUMBERS if _earlier or _forking.is_embedded else ())
 
     def unblock() -> None:
         signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
 
     def in_child() -> None:
         _restore()
+        if _forking.is_embedded:
+            signal.set_wakeup_fd(-1)
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
         unblock()
 
     if hasattr(os, "register_at_fork"):

@@ -5,6 +5,7 @@ import contextlib
 import contextvars
 import functools
 import inspect
+import os
 import queue
 import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -66,6 +67,7 @@ def _checks_arguments(method: F) -> F:
 class _JobBase:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
+        self._pid = os.getpid()
         self._names = threading.Lock()
         self._results: Results = {}
         self.event: dict[str, Any] = attempt.pulled["event"]
@@ -187,6 +189,8 @@ class _JobBase:
     def _call(self, name: str, members: Event, **parts: Any) -> Call:
         if not isinstance(name, str) or not name:
             raise Misuse(f"A name must be a string that is not empty, but is {name!r}.")
+        if os.getpid() != self._pid:
+            raise Misuse(f"A forked process cannot make the call {name!r}. Start the process within a step instead.")
         frame = self._frame
         is_other_thread = threading.get_ident() != frame.thread
         if not is_other_thread and frame.task is not None and has_random_start(asyncio.current_task()):

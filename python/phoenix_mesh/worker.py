@@ -14,7 +14,7 @@ from ._handlers import Handler
 from ._http import Duration, Gateway, Verify, milliseconds, segment
 from ._loop import watching_timers
 from ._serving import LAST_SECONDS, Membership, Serving, Settings
-from ._signals import calling_on_signals
+from ._signals import calling_on_signals, watch_forks
 from ._threads import Threads
 from ._variables import learn
 from .errors import MeshError
@@ -146,6 +146,7 @@ class Worker:
             raise MeshError(
                 "ERR_CONFIG", "A worker needs a handler from @worker.handler, and runs only once at a time."
             )
+        watch_forks()
         async with contextlib.aclosing(Connections(self._gateway)) as connections:
             self._serving = Serving(self._settings, self._gateway, connections, self._handlers, self._memberships)
             self._serving.stop(self._stops)
