@@ -4,8 +4,11 @@ import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 from cluster import PATIENCE_SECONDS, ROOT, Proxy
+from test_testing import project as project
+from test_testing import run
 
 PAGE = (ROOT / "docs/python.md").read_text(encoding="utf-8")
 PROGRAMS = {name: text for text, name in re.findall(r"```python\n(# (\w+\.py)\n.*?)```", PAGE, re.DOTALL)}
@@ -21,3 +24,9 @@ def test_the_worker_and_its_submitter(proxy: Proxy) -> None:
             process.terminate()
     assert output.decode() == submitter.partition("# → ")[2]
     assert process.returncode == 0
+
+
+def test_the_test_of_the_worker(project: Path) -> None:
+    (project / "writer.py").write_text(PROGRAMS["writer.py"], encoding="utf-8")
+    done = run(project, PROGRAMS["test_writer.py"])
+    assert "1 passed" in done.stdout and done.returncode == 0, done.stdout
