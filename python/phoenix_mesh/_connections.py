@@ -31,12 +31,15 @@ class Connections:
         self._idle: deque[tuple[float, httpx.AsyncClient]] = deque()
         self._is_closed = False
 
-    @contextlib.asynccontextmanager
-    async def lend(self) -> AsyncIterator[httpx.AsyncClient]:
+    async def close_expired(self) -> None:
         while self._idle and self._idle[0][0] + IDLE_SECONDS < time.monotonic():
             _, expired = self._idle.popleft()
             await expired.aclose()
             self._clients.discard(expired)
+
+    @contextlib.asynccontextmanager
+    async def lend(self) -> AsyncIterator[httpx.AsyncClient]:
+        await self.close_expired()
         if self._is_closed:
             raise RuntimeError("Cannot send a request, because the client is closed.")
         client = self._idle.pop()[1] if self._idle else self._gateway.async_client(self._cookies)

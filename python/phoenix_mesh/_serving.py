@@ -13,7 +13,7 @@ import httpx
 
 from ._attempt import Attempt, Event, Frame
 from ._channel import Channel
-from ._connections import Connections
+from ._connections import IDLE_SECONDS, Connections
 from ._dialer import Dialer
 from ._frames import start_frame
 from ._handlers import Handler
@@ -97,7 +97,9 @@ class Serving:
         threading.Thread(target=self._keep_leases, args=(ended,), daemon=True).start()
         dialing = self._spawn(self._dialer.run())
         try:
-            await asyncio.wait([self._stopping])
+            while not self._stopping.done():
+                await self._dialer.connections.close_expired()
+                await asyncio.wait([self._stopping], timeout=IDLE_SECONDS)
         finally:
             try:
                 self.stop(1)

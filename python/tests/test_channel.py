@@ -371,3 +371,23 @@ def test_an_invalid_pattern_stops_the_worker(proxy: Proxy, agent: str) -> None:
     worker.subscribe("a..b")(lambda data, job: None)
     with pytest.raises(MeshError, match="ERR_INVALID_TOPIC"):
         worker.run()
+
+
+def test_many_waiting_jobs_move_when_their_gateway_is_killed(pool: Pool, proxy: Proxy, cluster: Cluster) -> None:
+    started: list[int] = []
+
+    async def run(number: int, job: AsyncJob) -> Any:
+        await job.step("start", started.append, number)
+        return [await job.child("read", f"{pool.agent}-child", number, type="run"), job.attempt]
+
+    pool.start(run, concurrency=8)
+    ids = [pool.submit(number) for number in range(100)]
+    until(
+        "the children",
+        lambda: len(pool.http.get(f"/replicated/jobs?agent={pool.agent}-child&limit=100").json()["jobs"]) == 100,
+    )
+    [url] = proxy.channels.values()
+    cluster.kill(next(gateway for gateway in cluster.gateways if gateway.url == url))
+    pool.start(lambda data, job: data, agent=f"{pool.agent}-child")
+    assert [pool.result(id) for id in ids] == [[number, 1] for number in range(100)]
+    assert sorted(started) == list(range(100))
