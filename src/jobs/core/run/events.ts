@@ -82,10 +82,10 @@ export type RunEvent =
   | { kind: 'handler-ended'; end: AttemptEnd; within: CallSpec | undefined }
   | { kind: 'replay-ended' | 'final-error'; error: unknown }
   | { kind: 'blamed'; name: string }
-  /** The handler, or the function of the step `within`, is ending without having had its latest outcome. */
   /** A handler outside this node has cancelled its wait for a step or child, perhaps before it had its latest outcome. */
   | { kind: 'cancelled'; call: Call; isCrossed: boolean }
   | { kind: 'note-cancellation'; cancellation: Cancellation }
+  /** The handler, or the function of the step `within`, is ending without having had its latest outcome. */
   | { kind: 'crossed'; within: CallSpec | undefined }
   // From the leader.
   | { kind: 'loaded'; entries: readonly (StoredStep | undefined)[]; reply: StepsReply; askedAt: number }
