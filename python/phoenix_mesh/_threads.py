@@ -1,6 +1,8 @@
 """The threads in which a worker runs plain functions."""
 
+import contextlib
 import contextvars
+import functools
 import queue
 import sys
 import threading
@@ -93,3 +95,23 @@ def _release_connections(is_last: bool = False) -> None:
             db.connections.close_all() if is_last else db.close_old_connections()
     except Exception:
         log.exception("Cannot release the Django connections of a thread.")
+
+
+def warn_of_held_connections() -> None:
+    """Call before a thread waits for a child. Its connection may have a cursor or a lock, so it is not taken away."""
+    if (connections := getattr(sys.modules.get("django.db"), "connections", None)) is None:
+        return
+    with contextlib.suppress(Exception):
+        for one in connections.all(initialized_only=True):
+            if one.connection is not None and getattr(one, "pool", None) is not None:
+                _warn_of_pool(one.alias, one.pool.max_size)
+
+
+@functools.cache
+def _warn_of_pool(alias: str, size: int) -> None:
+    log.warning(
+        "A handler keeps a pooled connection to the database %r while it waits for a child. With %d such jobs, no "
+        "other job gets one. Call django.db.connections.close_all() before job.child(), or use an async handler.",
+        alias,
+        size,
+    )

@@ -23,6 +23,7 @@ from ._frames import plain_member, run_step_here, step_value
 from ._http import ChildOptions, Duration, check_options, milliseconds, query_of
 from ._inputs import digest_of_inputs
 from ._loop import has_random_start
+from ._threads import warn_of_held_connections
 from ._traces import current as current_trace
 from .errors import MeshError
 
@@ -309,6 +310,7 @@ class Job(_JobBase):
         self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
     ) -> Any:
         """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
+        warn_of_held_connections()
         return _result(self._run(self._child(name, agent, data, timeout, options)), returns)
 
     def sleep(self, name: str, time: Duration | datetime) -> None:
