@@ -186,7 +186,7 @@ class _Cursor:
     def advance(self, event: Event) -> JobUpdate | None:
         if event.name not in ("progress", "state", "error"):
             return None
-        value = parse(event.data)
+        value = from_plain(parse(event.data), Any)
         if event.name == "error":
             raise error_of(value["status"], value)
         self.sequence, skipped = int(event.id.removesuffix(".final")), value.pop("skipped", 0)

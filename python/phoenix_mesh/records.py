@@ -6,6 +6,8 @@ from dataclasses import dataclass, field, fields
 from datetime import datetime, timezone
 from typing import Any, Generic, Literal, TypeAlias, TypeVar
 
+from ._data import from_plain
+
 T = TypeVar("T")
 
 JobState: TypeAlias = Literal["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"]
@@ -169,7 +171,7 @@ class Publication(Generic[T]):
 
 
 def record_of(raw: dict[str, Any]) -> JobRecord:
-    return build(JobRecord, raw, usage=raw.get("usage", {}), steps=raw.get("steps", []), unread=raw.get("unread", []))
+    return build(JobRecord, from_plain(raw, Any), usage=raw.get("usage", {}), steps=raw.get("steps", []), unread=raw.get("unread", []))
 
 
 def agent_of(raw: dict[str, Any]) -> AgentDescription:

@@ -20,6 +20,7 @@ def test_a_large_float_arrives_equal(pool: Pool, proxy: Proxy) -> None:
     def run(data: Any, job: Job) -> Any:
         notification = job.wait_for("more")
         assert notification is not None
+        job.progress(data)
         child = job.child("echo", pool.agent, {"values": {"a": data}}, type="echo")
         return [data, job.step("copy", lambda: data), notification.data, child]
 
@@ -31,6 +32,8 @@ def test_a_large_float_arrives_equal(pool: Pool, proxy: Proxy) -> None:
         handle = mesh.submit(pool.agent, FLOATS, type="run", max_retries=0)
         handle.notify("more", FLOATS)
         assert handle.result(timeout=60) == [FLOATS] * 4
+        assert handle.get().progress == FLOATS
+        assert [one.progress for one in handle.watch() if one.kind == "progress"] == [FLOATS]
         assert mesh.request(pool.agent, {"values": {"a": FLOATS}}, type="echo") == FLOATS
 
 
