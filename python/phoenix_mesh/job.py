@@ -130,6 +130,8 @@ class _JobBase:
         return self._attempt.current_frame()
 
     def _send(self, members: Event, data: bytes = b"") -> None:
+        if os.getpid() != self._pid:
+            return _warn_of_fork(members["op"], os.getpid())
         self._attempt.soon(self._attempt.send, self._frame, members, data)
 
     def _end(self, verdict: Event) -> NoReturn:
@@ -489,6 +491,11 @@ def _arguments_of_undo(undo: Callable[..., Any], args: tuple[Any, ...]) -> tuple
                 signature.bind(None, *given)
             return given
     raise Misuse(f"`undo` must take the step's value, alone or followed by the step's {len(args)} arguments.")
+
+
+@functools.cache
+def _warn_of_fork(method: str, _pid: int) -> None:
+    log.warning("job.%s() has no effect in a forked process. Pass the value to the parent, and call it there.", method)
 
 
 def _amounts(subject: str, amounts: Any) -> dict[str, float]:

@@ -171,7 +171,13 @@ class Publication(Generic[T]):
 
 
 def record_of(raw: dict[str, Any]) -> JobRecord:
-    return build(JobRecord, from_plain(raw, Any), usage=raw.get("usage", {}), steps=raw.get("steps", []), unread=raw.get("unread", []))
+    return build(
+        JobRecord,
+        from_plain(raw, Any),
+        usage=raw.get("usage", {}),
+        steps=raw.get("steps", []),
+        unread=raw.get("unread", []),
+    )
 
 
 def agent_of(raw: dict[str, Any]) -> AgentDescription:

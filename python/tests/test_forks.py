@@ -34,6 +34,8 @@ async def run(data, job):
 @worker.handler
 def call(data, job):
     def step():
+        job.progress(1)
+        job.progress(2)
         try:
             job.step("inner", int)
         except MeshError as error:
@@ -57,11 +59,14 @@ asyncio.run(main())
 @pytest.mark.parametrize("owner", ["loop", "signal"])
 def test_a_child_neither_hangs_nor_stops_the_worker(pool: Pool, proxy: Proxy, owner: str) -> None:
     env = {**os.environ, "MESH_URL": proxy.url, "PYTHONPATH": str(Path(__file__).parents[1])}
-    with subprocess.Popen([sys.executable, "-c", EMBEDDED, pool.agent, owner], env=env) as process:
+    with subprocess.Popen(
+        [sys.executable, "-c", EMBEDDED, pool.agent, owner], env=env, stderr=subprocess.PIPE
+    ) as process:
         try:
             assert pool.result(pool.submit(maxRetries=0)) == -15
             assert pool.result(pool.submit(type="call", maxRetries=0)) == 7
             process.terminate()
-            assert process.wait(60) == 0
+            assert process.communicate(timeout=60)[1].count(b"job.progress() has no effect in a forked process") == 1
+            assert process.returncode == 0
         finally:
             process.kill()
