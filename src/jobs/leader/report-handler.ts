@@ -28,7 +28,7 @@ import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
-import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
+import { codeOf, isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import { isRefusal } from '../../delivery/transient-error.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import type { JobTable } from '../core/job-table.ts'
@@ -38,6 +38,8 @@ import { stemOf } from '../core/spending/past-reports.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
 import { jobContinues, nameSteps } from './step-reader.ts'
+
+const FENCED_ENDS: readonly string[] = ['ERR_WORKER_LOST', 'ERR_TIMEOUT']
 
 const MAX_WORKERS = 65_536
 /** No worker stores a larger error. */
@@ -325,7 +327,9 @@ export class ReportHandler {
       return
     }
     const error = fromAnswerShape(outcome.error)
-    if (isConfirmedUnhandled(error)) send.bound = undefined
+    // An outside worker commits only through its gateway, which has ended the run. It may return at another gateway.
+    const isFenced = send.portable !== undefined && !send.startsOnce && FENCED_ENDS.includes(codeOf(error))
+    if (isFenced || isConfirmedUnhandled(error)) send.bound = undefined
     send.home = outcome.isHome ? send.worker : undefined
     dispatcher.refused(send, error, outcome)
   }

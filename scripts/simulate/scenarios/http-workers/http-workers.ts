@@ -189,8 +189,8 @@ class Nemesis extends VoterNemesis {
     const details = { id, fault, delivery, state, error: error?.code, history, work, progress: progress.join() }
     const hasMoved = this.#victims.some((worker) => worker.work.includes(id))
     const wasKilled = fault === 'kill' && this.#victims.some((worker) => worker.jobs.includes(id))
-    // An exactly-once job stays with its gateway. That may have no other worker, or fail before the worker has the job.
-    const mayBeLost = wasKilled || (starts === 0 && ['crash', 'pause', 'isolate', 'strand'].includes(fault))
+    // An exactly-once job stays with a gateway that has failed before the worker had the job.
+    const mayBeLost = starts === 0 && ['crash', 'pause', 'isolate', 'strand'].includes(fault)
     if (delivery === 'exactly-once' && mayBeLost && error?.code === 'ERR_WORKER_LOST') return
     const repeats = work.length - 1 - STEPS.length
     this.#sim.must(result === id, 'a job of a healthy worker succeeds', details)
