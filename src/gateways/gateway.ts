@@ -55,6 +55,8 @@ export interface GatewayComponents {
   readonly peer: string
   readonly name: string
   readonly clock: Clock
+  /** An unguessable id of letters, digits, `-` and `_`. It is seeded in a simulation. */
+  randomId(): string
   readonly store: Store
   /** The mesh's revocation lists, which apply in addition to a gateway's own `crl`. */
   readonly revocations?: SharedRevocations | undefined

@@ -95,6 +95,7 @@ export class Lifecycle {
       hosts: foreign,
       emit,
       gate: services.platform.network.gate,
+      randomId: () => Buffer.from(services.platform.rng.bytes(16)).toString('base64url'),
       store: services.store,
       revocations: services.roles?.lists,
       requestTimeout: (name, type) =>

@@ -1,6 +1,5 @@
 /** Takes a worker's request to the gateway that holds its assignment. */
 
-import { randomUUID } from 'node:crypto'
 import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import {
   type GatewayCall,
@@ -157,7 +156,7 @@ export class AssignmentRouter {
     const timeout = ticket.job === undefined ? MAX_FORWARD_MS : ANSWER_MS
     // A release must not overtake its request.
     const lane = this.#channel.laneOf(holder, body)
-    const hold = signal && randomUUID()
+    const hold = signal && this.#components.randomId()
     const call = { op, caller, path, contentType, dataForm, wait, hold, follows, canTake: !this.#host.isLeaving }
     // The lease must last while the request or its answer travels between the gateways.
     const progress = new CallProgress(() => {

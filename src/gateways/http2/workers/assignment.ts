@@ -32,6 +32,7 @@ export const PENDING: unique symbol = Symbol('pending')
 export interface AssignmentHost extends StepHost {
   readonly clock: Clock
   readonly usesCommands: boolean
+  randomId(): string
   /** A handler that uses commands has returned, or has thrown this error. */
   handled(message: Message, error: unknown): void
   ended(assignment: Assignment): void
@@ -147,6 +148,7 @@ export class Assignment {
     else void run?.ended.then(end)
     const steps = new Steps(item, context, this.#host)
     return new CommandChannel({
+      id: this.#host.randomId(),
       clock: this.#host.clock,
       context,
       job,

@@ -1,6 +1,5 @@
 /** Carries the commands of a worker's handler to its stand-in, and the events back, each once and in order. */
 
-import { randomUUID } from 'node:crypto'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import {
@@ -22,6 +21,7 @@ const MAX_PENDING_BYTES = 256 * 2 ** 20
 
 export interface CommandChannelComponents
   extends Pick<RemoteHandlerComponents, 'context' | 'job' | 'isRequest' | 'steps'> {
+  readonly id: string
   readonly clock: Clock
   readonly run: PortableRun | undefined
   /** Runs code in the trace of the job. */
@@ -44,7 +44,7 @@ export class CommandChannel implements HandlerAdapter {
   readonly roundTripMs = 50
   isLeaving = false
   readonly #components: CommandChannelComponents
-  readonly #id = randomUUID()
+  readonly #id: string
   #formerChannel: string | undefined
   /** The events that the worker has not acknowledged, as JSON, and the number of the first. */
   readonly #events: string[] = []
@@ -72,6 +72,7 @@ export class CommandChannel implements HandlerAdapter {
 
   constructor(components: CommandChannelComponents) {
     this.#components = components
+    this.#id = components.id
     this.mayChangeNode = components.run !== undefined
     this.handler = new RemoteHandler({
       ...components,

@@ -1,6 +1,5 @@
 /** Assigns an agent's work to the HTTP workers that poll for them. */
 
-import { randomUUID } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
@@ -83,6 +82,7 @@ interface Offer {
 export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
   runsSuspect = false
   readonly clock: Clock
+  readonly randomId: () => string
   readonly stepNotStored: StepHost['stepNotStored']
   readonly #components: GatewayComponents
   readonly #options: WorkerPoolOptions
@@ -111,6 +111,7 @@ export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
 
   constructor(components: GatewayComponents, options: WorkerPoolOptions) {
     this.clock = components.clock
+    this.randomId = components.randomId
     setMaxListeners(0, this.#closing.signal)
     this.#components = components
     this.stepNotStored = unstoredStepReporter(options.spec.agent, components.emit)
@@ -341,7 +342,7 @@ export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
     const { spec, caller } = this.#options
     const own = context as ReceiveContext | CallContext
     const job = portableJobOf(own) && message.id
-    const id = encodeTicket({ peer: this.#components.peer, nonce: randomUUID(), ...spec, job })
+    const id = encodeTicket({ peer: this.#components.peer, nonce: this.randomId(), ...spec, job })
     const assignment = new Assignment(own, [leaseKeyOf(id, caller), this.#leaseMs], this)
     const offer = { id, message, subscription, isReady: assignment.run === undefined }
     this.#unassigned.set(assignment, offer)
