@@ -381,6 +381,8 @@ class Attempt:
         if not self._has_slot and any(event["kind"] != "idle" for event in events):
             await self._slots.take_again()
             self._has_slot = True
+            if self.channel.has_ended:
+                return
         # A timer that has just won a race makes its calls first, so that they do not seem to follow these events.
         await self._tasks_reacted()
         self.channel.hold()

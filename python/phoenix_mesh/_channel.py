@@ -122,6 +122,10 @@ class Channel:
     def contact(self, value: float) -> None:
         self._contact = value
 
+    @property
+    def has_ended(self) -> bool:
+        return self._end is not None
+
     def send(self, command: Command) -> None:
         self._commands.append(command)
         self._unacknowledged_bytes += len(command.json)
@@ -329,12 +333,16 @@ class Channel:
             self._is_polling_route = False
 
     async def _push_route(self) -> None:
-        # The request that waits for events meets the same error.
+        self._has_news = is_taken = False
         with contextlib.suppress(MeshError):
-            self._has_news = False
             status, answer = await self._post(is_push=True)
-            is_behind = status == _REPEAT or (status == 200 and not answer.get("resend"))
-            self._has_news |= is_behind and self._received < len(self._commands)
+            is_taken = status == _REPEAT or (status == 200 and not answer.get("resend"))
+        if is_taken:
+            self._has_news |= self._received < len(self._commands)
+        # The request that waits for events has to meet the same answer, and the socket would hold it for good.
+        elif self._socket is not None:
+            self._socket.detach(self._number)
+            self.receive({"kind": "detached"})
         self._pusher = None
         self.push()
 

@@ -68,6 +68,7 @@ class Dialer:
     async def run(self) -> None:
         """Raises if a gateway rejects the worker's first hello."""
         logged, is_healthy = None, False
+        self._settle_after(_RECONNECT_SECONDS)
         while True:
             for _ in range(_TRIES):
                 status, problem = await self._try()
