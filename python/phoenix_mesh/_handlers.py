@@ -59,8 +59,11 @@ class Handler:
     def data_of(self, event: Event) -> Any:
         """The message's data as the handler's annotation describes it."""
         # A job outlasts an annotation that cannot be read, because a deployment may correct it.
-        annotation = self._data_type
+        annotation, data = self._data_type, data_in(event)
+        # The arguments of an MCP call are an object even if the tool takes none.
+        if data == {} and unwrapped(annotation) is type(None):
+            return None
         try:
-            return from_plain(data_in(event), annotation)
+            return from_plain(data, annotation)
         except MeshError as error:
             raise Unstorable from error

@@ -1,6 +1,7 @@
 """What a worker logs about its own state and about its handlers' failures."""
 
 import contextlib
+import json
 import logging
 import sys
 import time
@@ -36,11 +37,17 @@ class FailureLog:
         lines = ((frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__))
         origin = (type(error), type(error.__cause__), *lines)
         log.error(
-            "The handler for %r has failed on %r in attempt %s: %s",
-            pulled["event"]["type"],
+            "The %s has failed on %r in attempt %s: %s",
+            _handler_of(pulled),
             pulled["event"]["id"],
             pulled["attempt"],
             "".join(traceback.format_exception_only(error)).strip(),
             exc_info=None if origin in self._origins else error,
         )
         self._origins.add(origin)
+
+
+def _handler_of(pulled: dict[str, Any]) -> str:
+    if "subscription" in pulled:
+        return f"subscriber to the topic {json.loads(pulled['event']['phoenixrouting'])['topic']!r}"
+    return f"handler for {pulled['event']['type']!r}"

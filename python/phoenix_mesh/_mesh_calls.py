@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from typing import Any, Literal, Protocol, TypedDict
+from typing import Any, Literal, Protocol, TypedDict, get_args
 
 from ._call import Call, Request, Session
 from ._data import to_plain
@@ -95,6 +95,9 @@ class LimitOptions(LimitSelector, total=False):
 def list_jobs(session: Session, options: Mapping[str, Any]) -> Operation[None]:
     check_options("list", options, ListOptions)
     query = {**options, "parent": None, "timeout": None}
+    if (state := options.get("state")) not in (None, *get_args(JobState)):
+        advice = "For several states, list each in turn."
+        raise MeshError("ERR_CONFIG", f"`state` must be one of {get_args(JobState)}, but is {state!r}. {advice}")
     if (parent := options.get("parent")) is not None:
         if not (hasattr(parent, "agent") and hasattr(parent, "id")):
             raise MeshError("ERR_CONFIG", f"`parent` must be the handle or record of a job, but is {parent!r}.")

@@ -122,7 +122,7 @@ def _describe(error: BaseException, chars: int, outer: tuple[BaseException, ...]
     }
     described = redacted({name: one[:200] if isinstance(one, str) else one for name, one in described.items()})
     described |= {
-        "message": clean(error.message, chars) if isinstance(error, MeshError) else _message_of(error, chars),
+        "message": clean(error.message, chars) if isinstance(error, MeshError) else _summary_of(error, chars),
         "stack": _stack_of(error, min(chars, _MAX_STACK_CHARS)),
         # The gateway would judge a group by its cause. urllib keeps a network error in `reason`.
         "cause": None if members else nested(error.__cause__ if error.__cause__ is not None else at(error, "reason")),
@@ -176,6 +176,22 @@ def _is_one_of(error: BaseException, names: frozenset[str]) -> bool:
 
 def _message_of(error: BaseException, chars: int) -> str:
     return clean(text_of(error), chars)
+
+
+def _summary_of(error: BaseException, chars: int) -> str:
+    """The message for a job's record, which names a group's causes. A restored error has its own text instead."""
+    causes = [clean(": ".join(filter(None, (type(one).__name__, text_of(one)))), chars) for one in _leaves_of(error)]
+    text = _message_of(error, chars) or type(error).__name__
+    return clean(f"{text}: {'; '.join(dict.fromkeys(causes))}", chars) if causes else text
+
+
+def _leaves_of(group: BaseException) -> list[BaseException]:
+    """The first errors within a group and its inner groups."""
+    errors = members_of(group, _MAX_CAUSES)
+    for one in errors:
+        if len(errors) < 256:
+            errors += members_of(one, _MAX_CAUSES)
+    return [one for one in errors if not members_of(one, _MAX_CAUSES)][:_MAX_CAUSES]
 
 
 def _stack_of(error: BaseException, chars: int) -> str | None:

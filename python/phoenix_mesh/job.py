@@ -65,6 +65,26 @@ def _checks_arguments(method: F) -> F:
     return cast(F, call)
 
 
+def _checks_signature(method: F) -> F:
+    """Turns the TypeError for arguments that the method does not take into a Misuse."""
+
+    @functools.wraps(method)
+    def call(*args: Any, **options: Any) -> Any:
+        try:
+            return method(*args, **options)
+        except TypeError:
+            try:
+                inspect.signature(method).bind(*args, **options)
+            except TypeError as error:
+                problem = f"job.{method.__name__}() has wrong arguments: {error}."
+                if method.__name__ == "step":
+                    problem += " To pass keywords to the step's function, use functools.partial or a lambda."
+                raise Misuse(problem) from None
+            raise
+
+    return cast(F, call)
+
+
 class _JobBase:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
@@ -147,7 +167,9 @@ class _JobBase:
         log.error("Job %r has failed. %s", self.id, problem)
         self.term(problem)
 
-    def _step(self, name: str, function: Any, args: tuple[Any, ...], undo: Any, *options: Any) -> Callable[[], Call]:
+    def _step(
+        self, name: str, function: Any, args: tuple[Any, ...], undo: Any, retries: int, timeout: Any, uses: Any
+    ) -> Callable[[], Call]:
         """Takes the functions' variables at once, although an async handler makes the call only when it is awaited."""
         if not callable(function):
             if inspect.iscoroutine(function):
@@ -157,7 +179,8 @@ class _JobBase:
             raise Misuse("`undo` must be a function that takes the step's value.")
         if undo is not None:
             undo = Closure(undo, _arguments_of_undo(undo, args), self._results)
-        return functools.partial(self._step_call, name, Closure(function, args), undo, *options)
+        uses = dict(uses) if isinstance(uses, Mapping) else uses
+        return functools.partial(self._step_call, name, Closure(function, args), undo, retries, timeout, uses)
 
     @_checks_arguments
     def _step_call(
@@ -171,13 +194,17 @@ class _JobBase:
         return self._call(name, members, function=function, undo=undo)
 
     @_checks_arguments
-    def _child(self, name: str, agent: str, data: Any, timeout: Duration | None, options: Event) -> Call:
+    def _child(self, name: str, agent: str, data: Any, timeout: Duration | None, options: Event) -> Callable[[], Call]:
+        """Encodes the data at once, although an async handler makes the call only when it is awaited."""
         check_options("child", options, ChildOptions)
         members = {"op": "child", "name": name, "agent": agent, "query": query_of(options), **_timeout(timeout)}
+        return functools.partial(self._child_call, name, members, plain_member(data, "data"))
+
+    def _child_call(self, name: str, members: Event, data: bytes) -> Call:
         # Without a span of the handler's own, the gateway continues the job's trace.
         if (trace := current_trace()).get("traceparent") != self.event.get("traceparent"):
             members |= trace
-        return self._call(name, members, data=plain_member(data, "data"))
+        return self._call(name, members, data=data)
 
     @_checks_arguments
     def _sleep(self, name: str, time: Duration | datetime) -> Call:
@@ -269,7 +296,8 @@ class Job(_JobBase):
         undo: "Undo[T, A, Unpack[Args]] | None" = None,
     ) -> T: ...
 
-    def step(  # type: ignore[misc]
+    @_checks_signature  # type: ignore[misc]
+    def step(
         self,
         name: str,
         function: Any,
@@ -308,17 +336,20 @@ class Job(_JobBase):
         **options: "Unpack[ChildOptions]",
     ) -> Any: ...
 
+    @_checks_signature
     def child(
         self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
     ) -> Any:
         """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
         warn_of_held_connections()
-        return _result(self._run(self._child(name, agent, data, timeout, options)), returns)
+        return _result(self._run(self._child(name, agent, data, timeout, options)()), returns)
 
+    @_checks_signature
     def sleep(self, name: str, time: Duration | datetime) -> None:
         """Sleeps for a time, or until one, without occupying the worker."""
         self._run(self._sleep(name, time))
 
+    @_checks_signature
     def wait_for(
         self, names: str | Sequence[str], timeout: Duration | datetime | None = None
     ) -> Notification[Any] | None:
@@ -339,6 +370,8 @@ class Job(_JobBase):
 
 
 def _must_await(method: F) -> F:
+    method = _checks_signature(method)
+
     @functools.wraps(method)
     def call(job: _JobBase, /, *args: Any, **options: Any) -> MustAwait:
         name = f"job.{method.__name__}({repr(args[0])[:100] if args else ''})"
@@ -447,11 +480,17 @@ class AsyncJob(_JobBase):
     ) -> Any: ...
 
     @_must_await
-    async def child(
+    def child(
         self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
     ) -> Any:
         """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
-        return _result(await self._run(self._child(name, agent, data, timeout, options)), returns)
+        try:
+            return self._run_child(self._child(name, agent, data, timeout, options), returns)
+        except Misuse as error:
+            return _raise_when_awaited(error)
+
+    async def _run_child(self, make_call: Callable[[], Call], returns: Any) -> Any:
+        return _result(await self._run(make_call()), returns)
 
     @_must_await
     async def sleep(self, name: str, time: Duration | datetime) -> None:
@@ -477,6 +516,10 @@ class AsyncJob(_JobBase):
             self._attempt.drop(call)
             raise
         return self._checked(call, event)
+
+
+async def _raise_when_awaited(error: Exception) -> NoReturn:
+    raise error
 
 
 def _arguments_of_undo(undo: Callable[..., Any], args: tuple[Any, ...]) -> tuple[Any, ...]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import hashlib
 import inspect
 from collections.abc import Callable
 from typing import Any, TypeVar, overload
@@ -58,12 +59,12 @@ class Worker:
         self._serving: Serving | None = None
 
     @overload
-    def handler(self, type: str, /) -> Callable[[F], F]: ...
+    def handler(self, type: str = ..., /) -> Callable[[F], F]: ...
 
     @overload
     def handler(self, function: F, /) -> F: ...
 
-    def handler(self, given: Any, /) -> Any:
+    def handler(self, given: Any = None, /) -> Any:
         """Registers `function(data, job)` for a message type, by default its own name. "*" takes all other types."""
 
         def register(function: F) -> F:
@@ -74,16 +75,16 @@ class Worker:
             self._handlers[name] = self._hosted(function)
             return function
 
-        return register if isinstance(given, str) else register(given)
+        return register if isinstance(given, str | None) else register(given)
 
     def subscribe(self, pattern: str, /, *, queue: str | None = None, durable: bool = False) -> Callable[[F], F]:
-        """Registers `function(data, job)` for the topics that match, in a queue group that is named after the agent.
+        """Registers `function(data, job)` for the topics that match, by default in a group per agent and pattern.
 
         Each publication goes to one member of the group, and is retried if the function raises. With `durable`, the
         voters keep the group's position, so it also gets what was published while it had no member.
         """
         segment(pattern, 'The pattern, as in @worker.subscribe("orders.*"),')
-        group = self._settings.agent if queue is None else queue
+        group = _default_queue(self._settings.agent, pattern) if queue is None else queue
         segment(group, "`queue`")
 
         def register(function: F) -> F:
@@ -161,3 +162,12 @@ class Worker:
         self._stops += 1
         if (serving := self._serving) is not None:
             serving.loop.call_soon_threadsafe(serving.stop, self._stops)
+
+
+def _default_queue(agent: str, pattern: str) -> str:
+    """The voters keep a durable group's position under this name, so it must not change between releases.
+
+    The digest tells apart the names that are cut to the 128 UTF-16 units of a queue's name.
+    """
+    digest = hashlib.sha256(f"{len(agent)}:{agent}{pattern}".encode(errors="surrogatepass")).hexdigest()[:16]
+    return f"{f'{agent}:{pattern}'.encode(errors='replace')[:111].decode(errors='ignore')}:{digest}"

@@ -366,6 +366,46 @@ def test_a_durable_queue_group_gets_what_it_has_missed(
     assert handled == [(7, "a")]
 
 
+@pytest.mark.parametrize("durable", [False, True])
+@pytest.mark.parametrize("middle", ["users", "u" * 130])
+def test_each_of_two_overlapping_subscriptions_gets_every_publication(
+    proxy: Proxy, agent: str, mesh: Mesh, caplog: pytest.LogCaptureFixture, durable: bool, middle: str
+) -> None:
+    audited: list[int] = []
+    welcomed: list[int] = []
+    worker = Worker(agent, url=proxy.url)
+    worker.subscribe(f"{agent}.{middle}.*", durable=durable)(lambda number, job: audited.append(number))
+    worker.subscribe(f"{agent}.{middle}.new", durable=durable)(lambda number, job: welcomed.append(number))
+    with running(worker):
+        serving(caplog, 1)
+        for number in range(10):
+            mesh.publish(f"{agent}.{middle}.new", number, durable="replicated" if durable else None)
+        until("the publications", lambda: set(audited) == set(welcomed) == set(range(10)))
+
+
+def test_the_failure_of_a_subscriber_is_logged_with_its_topic(
+    proxy: Proxy, agent: str, mesh: Mesh, caplog: pytest.LogCaptureFixture
+) -> None:
+    handled: list[Any] = []
+    with running(member(proxy, agent, handled)):
+        serving(caplog, 1)
+        mesh.publish(f"{agent}.sent", Letter("3"), id="m3", subject="order-7")
+        until("the retry", lambda: handled)
+    expected = f"The subscriber to the topic '{agent}.sent' has failed on 'm3' in attempt 1: RuntimeError: once"
+    assert expected in caplog.messages
+
+
+def test_the_decorator_for_handlers_may_have_empty_parentheses(proxy: Proxy, agent: str, mesh: Mesh) -> None:
+    worker = Worker(agent, url=proxy.url)
+
+    @worker.handler()
+    def echo(data: int, job: Any) -> int:
+        return data
+
+    with running(worker):
+        assert mesh.submit(agent, 1, type="echo").result(timeout=PATIENCE_SECONDS) == 1
+
+
 def test_an_invalid_pattern_stops_the_worker(proxy: Proxy, agent: str) -> None:
     worker = Worker(agent, url=proxy.url)
     worker.subscribe("a..b")(lambda data, job: None)

@@ -115,6 +115,7 @@ def test_bad_input_is_refused_without_a_request(mesh: Mesh, proxy: Proxy) -> Non
         "idPrefix": lambda: loose.jobs.list(idPrefix="a"),
         "`since`": lambda: loose.jobs.list(since=1_900_000_000),
         "time zone": lambda: mesh.jobs.list(until=datetime(2030, 1, 1)),
+        "several states": lambda: loose.jobs.list(state=["failed", "cancelled"]),
         "`parent`": lambda: loose.jobs.list(parent="order-7"),
         "`cron`": lambda: loose.jobs.schedule("a", agent=AGENT),
         "delay": lambda: loose.jobs.schedule("a", cron="* * * * *", agent=AGENT, delay=1),

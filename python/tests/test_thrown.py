@@ -199,6 +199,9 @@ def test_a_node_classifies_the_description() -> None:
     assert verdicts == {name: verdict for name, (_, verdict) in cases.items()}
     copy = replayed(group("all", [KeyError("a"), group("inner", [Busy(status_code=503)])]))
     assert (type(copy), copy.message, copy.subgroup(Busy).exceptions[0].message) == (group, "all", "inner")
+    failure = group("all", [ValueError("declined"), group("inner", [TimeoutError(), ValueError("declined")])])
+    assert describe(failure)["message"] == f"{failure}: ValueError: declined; TimeoutError"
+    assert (str(replayed(failure)), str(replayed(TimeoutError()))) == (str(failure), "")
 
 
 def test_a_description_is_small_and_never_fails() -> None:

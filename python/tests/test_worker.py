@@ -254,6 +254,7 @@ def test_a_wrong_use_of_the_job_is_paid_for_once(pool: Pool) -> None:
         (lambda job: job.child("mail", "mailer", id="mail-7"), "ERR_CONFIG"),
         (lambda job: job.step("inner", list, timeout="1"), "ERR_CONFIG"),
         (lambda job: job.sleep("rest", "3d"), "ERR_CONFIG"),
+        (lambda job: job.sleep(3), "ERR_CONFIG"),
         (lambda job: job.wait_for("approve", "3d"), "ERR_CONFIG"),
         (lambda job: job.postpone(-1), "ERR_CONFIG"),
         (lambda job: job.nak(-1), "ERR_CONFIG"),
@@ -263,6 +264,50 @@ def test_an_invalid_argument_is_paid_for_once(pool: Pool, mistake: Callable[[Job
     pool.start(lambda _, job: job.step("ask", lambda: mistake(job)))
     record = pool.finished(pool.submit())
     assert (record["attempts"], record["error"]["code"]) == (1, code)
+
+
+@pytest.mark.parametrize("keyword", ["prompt", "name"])
+def test_a_keyword_for_the_function_of_a_step_fails_at_once_with_advice(pool: Pool, keyword: str) -> None:
+    async def handler(_: None, job: Any) -> None:
+        await job.step("ask", dict, **{keyword: "x"})
+
+    pool.start(handler, plain=lambda _, job: job.step("ask", dict, **{keyword: "x"}))
+    for type in ("run", "plain"):
+        record = pool.finished(pool.submit(type=type))
+        assert record["attempts"] == 1
+        assert repr(keyword) in record["error"]["message"]
+        assert "functools.partial or a lambda" in record["error"]["message"]
+
+
+def test_a_child_gets_its_data_as_it_was_at_the_call(pool: Pool) -> None:
+    async def handler(_: None, job: AsyncJob) -> Any:
+        calls: list[Any] = []
+        request: dict[str, Any] = {}
+        for value in (0, 1, object(), 2):
+            request["n"] = value
+            calls.append(job.child(f"child {len(calls)}", pool.agent, request, type="echo"))
+        outcomes = await asyncio.gather(*calls, return_exceptions=True)
+        return [one.code if isinstance(one, MeshError) else one for one in outcomes]
+
+    pool.start(handler, echo=lambda data, job: data)
+    assert pool.result(pool.submit()) == [{"n": 0}, {"n": 1}, "ERR_UNREPRESENTABLE", {"n": 2}]
+
+
+def test_a_handler_without_data_takes_the_empty_arguments_of_an_mcp_call(pool: Pool) -> None:
+    def handler(data: None, job: Job) -> bool:
+        return data is None
+
+    pool.start(handler, echo=lambda data, job: data)
+    assert [pool.result(pool.submit({}, type=type)) for type in ("run", "echo")] == [True, {}]
+    assert pool.finished(pool.submit({"n": 1}))["state"] == "failed"
+
+
+def test_the_error_of_a_job_names_the_class_of_an_exception_without_text(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> None:
+        raise LookupError
+
+    pool.start(handler)
+    assert pool.finished(pool.submit(maxRetries=0))["error"]["message"] == "LookupError"
 
 
 def test_a_wait_takes_the_time_until_a_deadline_that_has_passed(pool: Pool) -> None:
