@@ -320,7 +320,7 @@ class Interpreter:
         except Exception as error:
             if has_retries:
                 self._failed_outers.add(place.path)
-            self._observer.tell("threw", call, fields_of(error), has_retries)
+            self._observer.ask("threw", call, fields_of(error), has_retries)
             raise
         finally:
             self._observer.tell("left", call)
@@ -335,7 +335,8 @@ class Interpreter:
                 await self._runtime.pause(step["ms"] / 1000 / (len(tokens) + 1))
             if token is not None and not (fails and step["failsSilently"]):
                 self._job.progress(token)
-        self._observer.tell("failed" if fails else "returned", call)
+        # A retry's delay counts from when the test reads of the failure, so the gateway must not hear of it earlier.
+        (self._observer.ask if fails else self._observer.tell)("failed" if fails else "returned", call)
         if fails:
             raise ServiceError(place.path, step["status"], step.get("retries", 0) > 0 and step["status"] == BUSY)
         return place.path

@@ -45,7 +45,7 @@ export class WorkerProcess {
       for (const line of lines) {
         const event: WorkerEvent = JSON.parse(line)
         const answer = handle(event)
-        if (event.hasAnswer) this.#send(answer)
+        if (event.hasAnswer) this.#send(answer ?? null)
       }
     })
   }
