@@ -114,6 +114,15 @@ export class SlotOffers {
       refuse(item, RETURNED)
       return true
     }
+    return this.#answerOffer(flow, item, true)
+  }
+
+  /** The item has joined a run that exists already. If it answers an offer, that slot is free again. */
+  absorbed(item: WorkItem): void {
+    if (this.#offers.size > 0) this.#answerOffer(flowOf(item), item, false)
+  }
+
+  #answerOffer(flow: string, item: WorkItem, needsSlot: boolean): boolean {
     const offer = this.#offers.get(flow)?.[0]
     if (offer === undefined || !isMovable(item)) return false
     if (offer.offeredAt !== undefined) offer.queue.prefetch.fetched(this.#clock.monotonic() - offer.offeredAt)
@@ -121,7 +130,7 @@ export class SlotOffers {
     offer.slots--
     offer.queue.offered--
     // The turns of tasks share their flow with other replicated jobs, but may have another handler.
-    const fits = isCall(item) === offer.queue.takesCalls
+    const fits = needsSlot && isCall(item) === offer.queue.takesCalls
     if (fits) offer.queue.pushOffered(item, offer.kept)
     if (offer.slots === 0) this.#withdraw(flow, offer)
     return fits

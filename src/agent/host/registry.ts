@@ -123,6 +123,11 @@ export class AgentRegistry {
     else if (!this.#components.gate.defers('send', inbound, this.deliver)) this.admit(inbound)
   }
 
+  /** A replicated job has arrived whose run is here already, so it goes to no handler. */
+  absorbed(inbound: Inbound): void {
+    this.#components.offers.absorbed(inbound)
+  }
+
   /** The kind of handler that runs a replicated job. It is the same for all instances on this node. */
   kindForJob({ target, message }: WorkItem): HandlerKind {
     for (const { agent: local } of this.#groups.get(target) ?? []) {

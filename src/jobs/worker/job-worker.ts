@@ -224,6 +224,7 @@ export class JobWorker implements RunHost {
     const known = this.#runs.get(key)
     if (known instanceof JobRun) {
       known.attach(inbound)
+      this.#components.registry.absorbed(inbound)
       return
     }
     // Without its handler, the job has no reason to overtake others or to wait for this worker.

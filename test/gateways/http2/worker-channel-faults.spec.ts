@@ -97,6 +97,26 @@ describe("a worker's channel, under faults", () => {
     })
   }
 
+  // After one of these times, the leader sends a returned job again before the gateway has its verdict.
+  it('gets its next job at once, however long it was busy when one arrived', async () => {
+    await using kit = await workerMesh('a')
+    const worker = await serve(kit, 'a')
+    // With a second instance, the leader keeps the jobs until a slot is offered.
+    await connect(kit, 'a', { worker: 'two' }).next('ready')
+    worker.send({ op: 'pull', until: 0 })
+    for (let job = 1, busyMs = 200; busyMs < 400; job++, busyMs += 5) {
+      await kit.run(kit.front.send('worker', null, { durable: 'replicated' }))
+      await kit.world.time.advance(1_000)
+      worker.send({ op: 'pull', until: job })
+      await kit.world.time.advance(2 * LATENCY_MS + 10)
+      worker.send({ op: 'pull', until: job - 1 })
+      await kit.world.time.advance(busyMs)
+      worker.send({ op: 'pull', until: job })
+      await worker.next('job', 30 * LATENCY_MS)
+      await worker.run(job, 1)
+    }
+  })
+
   it('keeps a large job whose download has begun when the connection is cut', async () => {
     await using kit = await workerMesh('a')
     const worker = await serve(kit, 'a')

@@ -35,6 +35,8 @@ const RECONNECT_MS = 1_000
 const ROTATION_MS = 500
 /** How long a replicated job holds a slot while the voters record its key. It then goes back. */
 const RECORD_MS = 2_000
+/** How long it then waits for a worker that has taken its pull back, as one does for each job that goes on after a wait. */
+const BUSY_MS = 250
 
 export interface WorkerPoolOptions {
   caller: string
@@ -357,8 +359,9 @@ export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
     offer.isReady = (await assignment.hold(stored, RECORD_MS)) !== PENDING
     if (offer.isReady) this.#assign()
     // A worker on a channel has taken its pull back if it is busy or silent, and no other worker will come here.
-    const isStuck = this.#options.hello !== undefined && offer.subscription === undefined
-    if (!offer.isReady || (isStuck && this.#unassigned.has(assignment))) assignment.withdraw(RETURNED)
+    const isStuck = (): boolean => this.#options.hello !== undefined && this.#unassigned.has(assignment)
+    if (offer.isReady && isStuck()) await assignment.hold(new Promise(() => {}), BUSY_MS)
+    if (!offer.isReady || isStuck()) assignment.withdraw(RETURNED)
   }
 
   #advance(): void {
