@@ -5,6 +5,7 @@ import { operationOf } from '../../protocols/jobs/operations.ts'
 import { CallChannel } from '../consensus/paged/call-channel.ts'
 import { latestRestore } from '../consensus/replica/store/restore-marker.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
+import { randomIds } from '../gateways/random-ids.ts'
 import { Departures } from '../membership/departures.ts'
 import { Rejoiner } from '../membership/rejoiner.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
@@ -95,7 +96,7 @@ export class Lifecycle {
       hosts: foreign,
       emit,
       gate: services.platform.network.gate,
-      randomId: () => Buffer.from(services.platform.rng.bytes(16)).toString('base64url'),
+      randomId: randomIds(services.platform.rng),
       store: services.store,
       revocations: services.roles?.lists,
       requestTimeout: (name, type) =>
