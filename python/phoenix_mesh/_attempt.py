@@ -301,6 +301,9 @@ class Attempt:
         frame.timers.clear()
         if not self._frames:
             self._wake()
+        # The next job need not wait for the voters to store this one's end.
+        if self.root.has_ended and not (self._frames or self._open or self._undoable) and self.channel.is_carried:
+            self._release_slot()
         # The thread of a step goes on to wait for the step's outcome.
         self.thread_reacted(frame.thread != self.thread)
 

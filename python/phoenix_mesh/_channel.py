@@ -126,6 +126,11 @@ class Channel:
     def has_ended(self) -> bool:
         return self._end is not None
 
+    @property
+    def is_carried(self) -> bool:
+        """Whether its commands so far go over the socket, so that a slow link delays the worker's next pull as much."""
+        return self._is_attached and self._fits
+
     def send(self, command: Command) -> None:
         self._commands.append(command)
         self._unacknowledged_bytes += len(command.json)

@@ -15,8 +15,11 @@ if TYPE_CHECKING:
 
 Item = dict[str, Any]
 
-# Progress that follows another message this closely waits for more. A lone value leaves at once.
-_PROGRESS_SECONDS = 0.01
+# A lone value of progress leaves at once. The next batch then waits 10 ms, and longer the more attempts the last one had,
+# because the mesh pays for each attempt in a batch and hardly for each value.
+_PUSH_SECONDS = 0.00016
+_MIN_PUSH_SECONDS = 0.01
+_MAX_PUSH_SECONDS = 0.08
 
 
 class Carried(Protocol):
@@ -54,8 +57,8 @@ class Socket:
         self._outbox: list[bytes] = []
         self._outbox_bytes = 0
         self._pushing: list[Carried] = []
-        self._flush_handle: asyncio.Handle | None = None
-        self._is_flush_delayed = False
+        self._next_push = 0.0
+        self._is_flush_due = False
         self._written_at = 0.0
         self._silent_ticks = 0
         self._ticker = self._loop.call_later(0, self._tick, context=self._context)
@@ -112,33 +115,36 @@ class Socket:
         self.flush_soon()
 
     def push_soon(self, attempt: Carried) -> None:
+        if not self._pushing:
+            delay = self._next_push - time.monotonic()
+            if delay > 0:
+                self._loop.call_later(delay, self._push, context=self._context)
+            else:
+                self._loop.call_soon(self._push, context=self._context)
         self._pushing.append(attempt)
-        if self._flush_handle is not None:
-            return
-        delay = self._written_at + _PROGRESS_SECONDS - time.monotonic()
-        if delay <= 0:
-            return self.flush_soon()
-        self._flush_handle = self._loop.call_later(delay, self._flush, context=self._context)
-        self._is_flush_delayed = True
 
-    def flush_soon(self) -> None:
-        if self._flush_handle is not None:
-            if not self._is_flush_delayed:
-                return
-            self._flush_handle.cancel()
-        self._flush_handle = self._loop.call_soon(self._flush, context=self._context)
-        self._is_flush_delayed = False
-
-    def _flush(self) -> None:
-        self._is_flush_delayed = False
+    def _push(self) -> None:
         pushing, self._pushing = self._pushing, []
+        self._next_push = time.monotonic() + min(
+            _MAX_PUSH_SECONDS, max(_MIN_PUSH_SECONDS, _PUSH_SECONDS * len(pushing))
+        )
+        was_due, self._is_flush_due = self._is_flush_due, True
         for attempt in pushing:
             attempt.push()
+        if not was_due:
+            self._flush()
+
+    def flush_soon(self) -> None:
+        if not self._is_flush_due:
+            self._is_flush_due = True
+            self._loop.call_soon(self._flush, context=self._context)
+
+    def _flush(self) -> None:
+        self._is_flush_due = False
         if (wanted := self._received_jobs + self._free()) != self._wanted_jobs:
             self._wanted_jobs = wanted
             self._outbox.append(b'{"op":"pull","until":%d}' % wanted)
         self._write_outbox()
-        self._flush_handle = None
 
     def _write_outbox(self, even_if_empty: bool = False) -> None:
         if self.is_open and (self._outbox or even_if_empty):
