@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 Item = dict[str, Any]
 
-# A lone value of progress leaves at once. The next batch then waits 10 ms, and longer the more attempts the last one had,
+# A lone value of progress leaves at once. The next batch waits 10 ms, and longer the more attempts the last one had,
 # because the mesh pays for each attempt in a batch and hardly for each value.
 _PUSH_SECONDS = 0.00016
 _MIN_PUSH_SECONDS = 0.01

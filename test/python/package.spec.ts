@@ -61,7 +61,7 @@ needs('package-python').describe('the Python package', function () {
   })
 
   it('runs the steps of a job through a gateway [fast]', async () => {
-    assert.match(await pytest('tests/test_worker.py::test_every_attempt_gets_the_decoded_copy'), /^1 passed/m)
+    assert.match(await pytest('tests/test_worker.py::test_every_attempt_gets_the_decoded_copy[channel]'), /^1 passed/m)
   })
 
   it('passes pytest [slow]', async () => {

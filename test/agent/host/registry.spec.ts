@@ -10,6 +10,7 @@ function group(pending: number[], hasHandler = (_index: number) => true) {
   let asked = 0
   const agents = pending.map((_, i) => {
     const inbox = {
+      isEjected: () => false,
       get pending() {
         asked++
         return pending[i]!
