@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { MAX_ITEM_BYTES } from '../../../protocols/http2/channel.ts'
 import type { GatewayItem } from '../../../scripts/simulate/scenarios/http-workers/connection.ts'
-import { LATENCY_MS, workerMesh } from './worker-mesh.ts'
+import { LATENCY_MS, workerMesh, workerMeshOn } from './worker-mesh.ts'
 
 type Kit = Awaited<ReturnType<typeof workerMesh>>
 
@@ -99,12 +99,12 @@ describe("a worker's channel, under faults", () => {
 
   // After one of these times, the leader sends a returned job again before the gateway has its verdict.
   it('gets its next job at once, however long it was busy when one arrived', async () => {
-    await using kit = await workerMesh('a')
+    await using kit = await workerMeshOn({ syncLatency: [100, 100] }, 'a')
     const worker = await serve(kit, 'a')
     // With a second instance, the leader keeps the jobs until a slot is offered.
     await connect(kit, 'a', { worker: 'two' }).next('ready')
     worker.send({ op: 'pull', until: 0 })
-    for (let job = 1, busyMs = 200; busyMs < 400; job++, busyMs += 5) {
+    for (let job = 1, busyMs = 300; busyMs < 700; job++, busyMs += 20) {
       await kit.run(kit.front.send('worker', null, { durable: 'replicated' }))
       await kit.world.time.advance(1_000)
       worker.send({ op: 'pull', until: job })
@@ -112,7 +112,7 @@ describe("a worker's channel, under faults", () => {
       worker.send({ op: 'pull', until: job - 1 })
       await kit.world.time.advance(busyMs)
       worker.send({ op: 'pull', until: job })
-      await worker.next('job', 30 * LATENCY_MS)
+      await worker.next('job', 800)
       await worker.run(job, 1)
     }
   })

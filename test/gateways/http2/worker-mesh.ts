@@ -12,8 +12,10 @@ import { REPLICATED } from '../../jobs/kit.ts'
 export const LATENCY_MS = 20
 
 /** The job has the id `job`. */
-export async function workerMesh(...names: string[]) {
-  const world = new World({ seed: 1, latency: [LATENCY_MS, LATENCY_MS], disks: {} })
+export const workerMesh = (...names: string[]) => workerMeshOn({}, ...names)
+
+export async function workerMeshOn(disks: { syncLatency?: [number, number] }, ...names: string[]) {
+  const world = new World({ seed: 1, latency: [LATENCY_MS, LATENCY_MS], disks })
   const hosts = new Map<string, { node: Node; address: string; balancer: Balancer }>()
   const run = <T>(promise: Promise<T>) => world.time.run(promise, 60_000)
 
