@@ -198,7 +198,7 @@ export class CommandAttempt {
   /** A gateway that has taken the job over repeats events. */
   #take(event: WorkerEvent): void {
     if (event.kind === 'idle' || event.kind === 'abort' || event.kind === 'undo') return
-    const key = event.kind === 'run' ? event.frame : event.call
+    const key = event.kind === 'run' ? event.frame : event.call!
     if (this.#taken.has(key)) return
     this.#taken.add(key)
     if (event.kind === 'error') this.#send({ op: 'throw', after: event.call, causes: event.error && [event.call] })
