@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import sys
 from typing import Any
 
 import httpx
@@ -45,7 +46,11 @@ async def run_steps(count: int, job: AsyncJob) -> None:
         await job.step("nothing", nothing)
 
 
-def test_steps_reuse_connections_beside_many_running_jobs(cluster: Cluster, agent: str, opened: list[object]) -> None:
+def test_steps_reuse_connections_beside_many_running_jobs(
+    cluster: Cluster, agent: str, opened: list[object], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Without this package, the worker uses the routes.
+    monkeypatch.setitem(sys.modules, "websockets.asyncio.client", None)
     running: list[AsyncJob] = []
 
     async def hang(_: None, job: AsyncJob) -> None:

@@ -57,7 +57,6 @@ const schema = { type: 'object' }
 const operations = [{ type: 'ask', stream: true, description: 'Asks.', input: schema, output: schema }]
 const subscriptions = [{ pattern: 'a.*', queue: 'q', durable: true }]
 const channelMessages = [
-  [],
   [{ op: 'hello', worker: 'w', concurrency: 2, lease: 5, maxDuration: 5, idempotent: true, operations, subscriptions }],
   [{ op: 'pull', until: 3 }, { op: 'attach', job: -1, id: 'a' }, { op: 'detach', job: 1 }, { op: 'leave' }],
   [{ op: 'part', job: 1, index: 0, data_base64: 'AA==' }],
