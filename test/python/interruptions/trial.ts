@@ -249,22 +249,11 @@ export class Trial {
       const [outcome] = await Promise.allSettled([node.jobs.result(AGENT, id)])
       if (outcome.status === 'fulfilled') return { result: outcome.value, retries }
       const hasAsked = retries < (ledger.jobs.get(id)?.ends ?? 0) || ledger.isCancelled(id)
-      if (!hasAsked && this.#hasFoundRenumbering(outcome.reason)) return { result: undefined, retries }
       if (!hasAsked) ledger.violate('only its handler fails a job', id, { error: outcome.reason })
       if (program.undoes || ledger.violation !== undefined) return { result: undefined, retries }
       this.note('retry job')
       await node.jobs.retry(AGENT, id, PATIENT)
     }
-  }
-
-  /** Where a retry has renumbered calls, a TypeScript handler gets another call's value. A Python job fails instead. */
-  #hasFoundRenumbering({ code, message }: MeshError): boolean {
-    const ledger = this.#ledger
-    const [path] = ledger.renumbered
-    if (path === undefined || code !== 'ERR_CONFIG' || !message.includes("got each other's values")) return false
-    ledger.mustUnlessRenumbered(false, 'a call gets its own value', path)
-    this.#components.reach('found a renumbering')
-    return true
   }
 
   async #reportStall(): Promise<void> {
