@@ -7,9 +7,6 @@ import { parsePlain } from '../envelope/json/json.ts'
 /** The frame of the handler itself. */
 export const HANDLER_FRAME = '0'
 
-/** The additions to the commands of 0.4.0. A pulled job lists them, so that its worker knows what it may send. */
-export const COMMAND_FEATURES: readonly string[] = []
-
 const FRAME = f.name(64)
 const CALL = f.integer(1)
 const MS = f.optional(f.number(0))

@@ -4,7 +4,7 @@ import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import type { Message, TraceContext } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
-import { COMMAND_FEATURES, type LateUndo } from '../../../../protocols/http2/commands.ts'
+import type { LateUndo } from '../../../../protocols/http2/commands.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
@@ -204,7 +204,6 @@ export class Assignment {
   describe(id: string, message: Message, lease: number, subscription?: number): string {
     const { attempt, deadline = null, sender, tenant } = this.context
     const event = { ...toContext(message), ...dataMemberOf(message.data) }
-    const offered = { stepErrors: true, features: this.channel && COMMAND_FEATURES }
     return toPlainText({
       id,
       kind: this.#kind,
@@ -215,7 +214,7 @@ export class Assignment {
       tenant,
       subscription,
       event,
-      ...offered
+      stepErrors: true
     })
   }
 
