@@ -81,7 +81,7 @@ class Call:
         """A request has failed that may have had its effect."""
 
     def restart(self) -> None:
-        """Begins the timeout and the limit on an outage anew."""
+        """Restarts the timeout and the limit on an outage."""
         self._deadline = time.monotonic() + self._seconds
         self._outage_start: float | None = None
         self._failures = 0
