@@ -3,7 +3,7 @@
 import asyncio
 import threading
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -222,6 +222,89 @@ def test_steps_that_change_places_fail_their_job(pool: Pool, stored: str) -> Non
     record = pool.finished(pool.submit(True))
     assert (record["attempts"], record["error"]["code"]) == (2, "ERR_CONFIG")
     assert "another order" in record["error"]["message"]
+
+
+@pytest.mark.parametrize("extra", ["step", "child", "outer"])
+@pytest.mark.parametrize("extra_in", [1, 2], ids=["removed", "added"])
+def test_steps_keep_their_values_when_a_retry_renumbers_them(pool: Pool, extra: str, extra_in: int) -> None:
+    # The contents of a list would count as inputs of `pay`.
+    paid: deque[str] = deque()
+    undone: list[str] = []
+    seen: list[Any] = []
+
+    def pay(name: str, _: Any = None) -> str:
+        paid.append(name)
+        return name
+
+    async def handler(_: None, job: AsyncJob) -> None:
+        is_first = job.attempt == 1
+        has_failed, has_begun = asyncio.Event(), asyncio.Event()
+
+        def call(name: str) -> Any:
+            return job.step("call", pay, name, undo=None if name == "extra" else lambda value: undone.append(value))
+
+        async def outer(name: str) -> Any:
+            return await call(name)
+
+        async def flaky() -> None:
+            if "flaky" not in paid:
+                raise Busy(pay("flaky"))
+
+        async def shifting() -> Any:
+            await has_failed.wait()
+            has_begun.set()
+            if is_first != (extra_in == 1):
+                return "extra"
+            if extra == "child":
+                return await job.child("call", pool.agent, "extra", type="pay")
+            return await (call("extra") if extra == "step" else job.step("call", outer, "extra"))
+
+        async def steady() -> list[str]:
+            await has_begun.wait()
+            values = [await call("a"), await job.step("call", outer, "b")]
+            return values if is_first else [*values, await call("c")]
+
+        async def failing() -> Any:
+            task = asyncio.ensure_future(job.step("flaky", flaky))
+            if is_first:
+                await asyncio.wait([task])
+            has_failed.set()
+            return await task
+
+        error, *values = await asyncio.gather(failing(), shifting(), steady(), return_exceptions=True)
+        if error is not None:
+            raise error
+        seen.append(values)
+        if job.attempt == 2:
+            job.postpone(0)
+        job.term("undo")
+
+    pool.start(handler, pay=pay)
+    id = pool.submit()
+    assert pool.finished(id)["error"]["code"] == "ERR_TERMINATED"
+    assert seen[:2] == [["extra", ["a", "b", "c"]]] * 2
+    assert sorted(paid) == ["a", "b", "c", "extra", "flaky"]
+    assert undone == ["c", "b", "a"]
+
+
+def test_a_step_whose_inputs_include_the_time_runs_once_despite_a_retry(pool: Pool) -> None:
+    paid: list[str] = []
+
+    def pay(name: str, _now: float) -> str:
+        paid.append(name)
+        if paid == ["flaky"]:
+            raise Busy()
+        return name
+
+    async def handler(_: None, job: AsyncJob) -> list[str]:
+        flaky = asyncio.ensure_future(job.step("flaky", pay, "flaky", 0))
+        if job.attempt == 1:
+            await asyncio.wait([flaky])
+        return [*[await job.step("call", pay, name, time.time()) for name in "ab"], await flaky]
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == ["a", "b", "flaky"]
+    assert paid == ["flaky", "a", "b", "flaky"]
 
 
 @pytest.mark.parametrize("use", ["condition", "text", "none"])

@@ -7,6 +7,7 @@ import type { Delivery } from './delivery.ts'
 import type { Ending } from './ending.ts'
 import type { Execution } from './execution.ts'
 import type { Entry } from './journal.ts'
+import { Namesakes } from './namesakes.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Requests } from './requests/requests.ts'
@@ -49,6 +50,7 @@ export class Admission {
   readonly #run: Run
   readonly #parts: AdmissionParts
   readonly #children: Children
+  #namesakes: Namesakes | undefined
 
   constructor(run: Run, parts: AdmissionParts) {
     this.#run = run
@@ -206,13 +208,21 @@ export class Admission {
         racedMs,
         Math.min(call.seen, loserOf(call.follows)?.outcome?.position ?? call.seen)
       )
-    if (call.kind === 'child' && call.digest!.length > 0 && !this.#run.facts.adapter.callsByName) this.matchChild(call)
-    else this.#lookUp(call)
+    if (this.#matcherOf(call) === undefined) this.#lookUp(call)
+    else this.matchByData(call)
   }
 
-  matchChild(call: Call): void {
+  /** Undefined if only the call's number identifies it. */
+  #matcherOf({ kind, digest, spec }: Call): Children | Namesakes | undefined {
     const run = this.#run
-    const match = this.#children.match(call, call.awaits === 'twin')
+    if (!digest?.length || run.facts.adapter.callsByName) return undefined
+    if (kind === 'child') return this.#children
+    return run.journal.hasRetried && spec.undoes === undefined ? (this.#namesakes ??= new Namesakes(run)) : undefined
+  }
+
+  matchByData(call: Call): void {
+    const run = this.#run
+    const match = this.#matcherOf(call)!.match(call, call.awaits === 'twin')
     const reserved = call.turns.pop()
     if (match === 'matched') this.#lookUp(call)
     else if (match === 'swapped') this.#parts.delivery.refuse(call, swapped(call))
@@ -308,7 +318,7 @@ export class Admission {
       for (const call of calls.awaiting('match')) this.match(call, true)
     }
     if (calls.someAwait('twin'))
-      for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
+      for (const call of calls.awaiting('twin')) if (this.#matcherOf(call)!.isDisplaced(call)) this.matchByData(call)
     if (calls.someAwait('path') && finality.doubt === undefined)
       for (const call of calls.awaiting('path')) this.#begin(call)
   }

@@ -33,7 +33,7 @@ const STATES = {
   grant: 'admitting',
   function: 'executing',
   submission: 'executing',
-  /** Another call with the data of the child that has its number. */
+  /** Another call with the data of the stored child or step that has its number. */
   twin: 'waiting',
   /** Proof that the replay is still on the job's path. */
   path: 'waiting',

@@ -71,11 +71,14 @@ export class Children {
     return spec.outer!.path && this.#run.keyOf(spec.outer!.path)
   }
 
-  /** A displaced child gets a key from its data, which no number can collide with. */
+  /** A displaced child gets a key from its data, which no number can collide with. After a retry, a step can displace it. */
   #freeKey(call: Call): string {
+    const { journal } = this.#run
     const { spec, identity } = call
     let { key } = call
-    for (let n = 0; this.#takenBy(call).has(key); n++)
+    const stored = journal.outcomeOf(key)
+    const stepKey = stored?.isChild === false && journal.mayBeRenumbered(stored) ? key : undefined
+    for (let n = 0; key === stepKey || this.#takenBy(call).has(key); n++)
       key = this.#run.keyOf(`${spec.outer!.path} ${seriesOf(spec.name)} ${hexOf(identity!)} ${n}`)
     return key
   }

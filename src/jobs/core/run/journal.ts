@@ -387,12 +387,27 @@ export class Journal {
   }
 
   /** Whether a later retry has removed an error or race before the entry, and so may have taken another path. */
-  mayBeAbandoned({ name, position }: Entry): boolean {
+  mayBeAbandoned(entry: Entry): boolean {
+    return this.#isRetriedBelow(entry, entry.position)
+  }
+
+  /** Like `mayBeAbandoned`, but the caller had that error before it made the call. A race stores no `seen`. */
+  mayBeRenumbered(entry: Entry): boolean {
+    const { position, details } = entry
+    return details.digest.length > 0 && this.#isRetriedBelow(entry, this.hasRaces ? position : details.seen)
+  }
+
+  /** Whether any entry has removed others. */
+  get hasRetried(): boolean {
+    return this.#retries.length > 0
+  }
+
+  #isRetriedBelow({ name, position }: Entry, limit: number): boolean {
     return this.#retries.some(
       (retry) =>
         retry.position > position &&
         name.startsWith(retry.name && `${retry.name}/`) &&
-        retry.details.retried.some((at) => at < position)
+        retry.details.retried.some((at) => at < limit)
     )
   }
 

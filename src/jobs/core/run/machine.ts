@@ -328,7 +328,7 @@ export class RunMachine {
   #continue(call: Call): unknown {
     switch (call.awaits) {
       case 'twin':
-        return this.#admission.matchChild(call)
+        return this.#admission.matchByData(call)
       case 'match':
         return this.#admission.match(call, false)
       case 'path':
