@@ -17,14 +17,14 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-from . import _models
+from . import _models, _read_back
 from ._annotations import is_any, is_record, is_union, member_type, members_of, types_in, unwrapped
 from ._annotations import is_model as is_model
 from ._codecs import BY_CLASS, codec_for
+from ._models import SURROGATE
 from .errors import MeshError, path_to, unrepresentable
 
 MAX_SAFE_INTEGER = 2**53 - 1
-SURROGATE = re.compile("[\ud800-\udfff]")
 
 # A node takes 128 levels, and the request may wrap the value.
 MAX_DEPTH = 120
@@ -32,8 +32,6 @@ _JSON_TYPES = (str, int, float, bool, dict, list)
 _SEQUENCES: dict[Any, type] = {
     **dict.fromkeys((list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable), list),
     **dict.fromkeys((set, abc.Set, abc.MutableSet), set),
-    frozenset: frozenset,
-    tuple: tuple,
 }
 
 
@@ -56,17 +54,18 @@ def is_numpy(value: Any) -> bool:
 def to_plain(value: object, path: str = "value") -> Any:
     """The value as plain JSON. Raises ERR_UNREPRESENTABLE, with a path that starts with `path`.
 
-    The path "data" marks the input of a handler, in which a model must be able to read its own JSON.
+    The path "data" marks the input of a handler, and "progress" a value that no reader builds a type from.
     """
     if is_json_scalar(value):
         return value
     try:
-        return _plain(value, path, (), path == "data")
+        return _plain(value, path, (), None if path == "progress" else path == "data")
     except RecursionError:
         raise unrepresentable(path, "is nested too deeply") from None
 
 
-def _plain(value: Any, path: str, parents: tuple[int, ...], is_input: bool) -> Any:
+def _plain(value: Any, path: str, parents: tuple[int, ...], is_input: bool | None) -> Any:
+    """With an `is_input` of None, no object is read back."""
     if type(value) in (dict, list):
         return _plain_container(value, value, path, parents, is_input)
     if is_json_scalar(value):
@@ -99,11 +98,8 @@ def _plain(value: Any, path: str, parents: tuple[int, ...], is_input: bool) -> A
         return value.total_seconds()
     if isinstance(value, UUID | Decimal | PurePath):
         return _plain(str(value), path, parents, is_input)
-    if is_model(type(value)):
-        return _plain(_models.dump(value, path, is_input), path, parents, is_input)
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        fields = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-        return _plain_container(fields, value, path, parents, is_input)
+    if _models.is_object(type(value)):
+        return _plain_object(value, path, parents, is_input)
     if isinstance(value, bytes | bytearray | memoryview):
         raise unrepresentable(path, "is bytes. Encode it as text, such as base64")
     if isinstance(value, abc.Mapping | abc.Sequence | abc.Set):
@@ -118,7 +114,24 @@ def _plain(value: Any, path: str, parents: tuple[int, ...], is_input: bool) -> A
     raise unrepresentable(path, f"is of the type {type(value).__qualname__}. {advice}")
 
 
-def _plain_container(members: Any, owner: Any, path: str, parents: tuple[int, ...], is_input: bool) -> Any:
+def _plain_object(value: Any, path: str, parents: tuple[int, ...], is_input: bool | None) -> Any:
+    """The outermost object is read back as a whole, because its constructor may complete the inner ones."""
+    if is_model(type(value)):
+        plain = _plain(_models.dump(value, path), path, parents, None)
+    else:
+        plain = _plain_container(dict(_models.members_in(value)), value, path, parents, None)
+
+    def read_back(one: Any) -> Any:
+        # A constructor may change the lists that it gets.
+        data = json.loads(json.dumps(plain)) if one is value else _plain(one, path, (), None)
+        return _typed(data, type(one), path)
+
+    if is_input is not None:
+        _read_back.check(value, path, is_input, read_back)
+    return plain
+
+
+def _plain_container(members: Any, owner: Any, path: str, parents: tuple[int, ...], is_input: bool | None) -> Any:
     if id(owner) in parents:
         raise unrepresentable(path, "contains itself")
     if len(parents) >= MAX_DEPTH:
@@ -134,13 +147,13 @@ def _plain_container(members: Any, owner: Any, path: str, parents: tuple[int, ..
     for key, one in members.items():
         name = key if type(key) is str and key.isascii() else _key(key, path)
         plain[name] = one if is_json_scalar(one) else _plain(one, path_to(path, key), parents, is_input)
-    if len(plain) < len(members):
-        raise unrepresentable(path, "has two keys with the same text")
+    if len(plain) < len(members) or type(members) is not dict:
+        _models.check_keys(members, plain, path)
     return plain
 
 
 def _key(key: object, path: str) -> str:
-    plain = _plain(key, f"A key of {path}", (), False)
+    plain = _plain(key, f"A key of {path}", (), None)
     if isinstance(plain, list | dict):
         raise unrepresentable(path, f"has the key {key!r}. Use strings as keys")
     return plain if isinstance(plain, str) else json.dumps(plain)
@@ -180,7 +193,55 @@ def _typed(data: Any, annotation: Any, path: str) -> Any:
         return data
     if has_codec(annotation) or _models.adapter_for(annotation) is None:
         return _build(data, annotation, path)
-    return _models.validate(data, annotation, path)
+    value = _models.validate(data, annotation, path)
+    if _has_late_fields(annotation):
+        _set_late_fields_within(value, data, path)
+    return value
+
+
+def _has_late_fields(annotation: Any) -> bool:
+    try:
+        return _finds_late_fields(annotation)
+    except TypeError:
+        return _finds_late_fields.__wrapped__(annotation)
+
+
+@functools.lru_cache(maxsize=256)
+def _finds_late_fields(annotation: Any) -> bool:
+    return any(map(_late_fields, types_in(annotation, enters_models=True)))
+
+
+def _late_fields(kind: Any) -> list[str]:
+    """The fields of a dataclass that its constructor does not take."""
+    if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
+        return []
+    return [one.name for one in dataclasses.fields(kind) if False in (one.init, getattr(one.default, "init", True))]
+
+
+def _set_late_fields(value: Any, members: dict[str, Any], path: str) -> None:
+    """A value that the constructor has derived stays if it has the same JSON, which may not tell its type."""
+    kind: type = type(value)
+    for name in _late_fields(kind):
+        with contextlib.suppress(MeshError, AttributeError):
+            if name not in members or _plain(getattr(value, name), path, (), None) == members[name]:
+                continue
+        member = _build_member(members[name], kind, name, path)
+        # A property without a setter derives its value.
+        with contextlib.suppress(AttributeError):
+            object.__setattr__(value, name, member)
+
+
+def _set_late_fields_within(value: Any, data: Any, path: str) -> None:
+    """Pydantic ignores a field with `init=False`."""
+    written, members = _models.written_members(value, data), dict(_models.members_in(value))
+    late = _late_fields(type(value))
+    pairs = [(key, one, written[key]) for key, one in members.items() if key in written and key not in late]
+    # A validator may have sorted a list, and this is then the JSON of another item.
+    if not late or all(one == its for _, one, its in pairs if type(one) is type(its) and is_json_scalar(its)):
+        _set_late_fields(value, written, path)
+    for key, one, its in pairs:
+        if isinstance(its, dict | list) and not isinstance(value, abc.Set):
+            _set_late_fields_within(one, its, path_to(path, key))
 
 
 def has_codec(annotation: Any) -> bool:
@@ -222,7 +283,7 @@ def _build(data: Any, annotation: Any, path: str) -> Any:
         raise MeshError("ERR_CONFIG", f"Cannot build {path} from the annotation {annotation!r}. {advice}.")
     if is_record(kind):
         return _build_record(data, kind, path)
-    if kind in _SEQUENCES or issubclass(kind, list | tuple | set | frozenset):
+    if kind in _SEQUENCES or issubclass(kind, _models.COLLECTIONS):
         is_fixed = kind is tuple and arguments and arguments[-1] is not ...
         if not isinstance(data, list) or (is_fixed and len(data) != len(arguments)):
             raise _invalid(path, f"a list of {len(arguments)} items" if is_fixed else "a list")
@@ -242,15 +303,22 @@ def _build(data: Any, annotation: Any, path: str) -> Any:
 def _build_union(data: Any, members: tuple[Any, ...], path: str) -> Any:
     if type(data) in members:
         return data
-    problems = []
+    values, problems = [], []
     for member in members:
         try:
-            return _typed(data, member, path)
+            values.append(_typed(data, member, path))
         except MeshError as error:
-            if error.code != "ERR_VALIDATION":
+            if error.code != "ERR_VALIDATION" and not values:
                 raise
             problems += [] if member is type(None) else [error.message.rstrip(".")]
-    raise MeshError("ERR_VALIDATION", f"{', or '.join(problems)}.")
+    if not values:
+        raise MeshError("ERR_VALIDATION", f"{', or '.join(problems)}.")
+    # A record ignores unknown members, so it may also fit the JSON of another.
+    for value in values if len(values) > 1 else ():
+        with contextlib.suppress(MeshError):
+            if _plain(value, path, (), None) == data:
+                return value
+    return values[0]
 
 
 def _build_key(key: str, annotation: Any, path: str) -> Any:
@@ -273,7 +341,9 @@ def _build_record(data: Any, kind: Any, path: str) -> Any:
         if is_required and name not in data:
             raise MeshError("ERR_VALIDATION", f"{path_to(path, name)} is missing.")
     members = {key: _build_member(data[key], kind, key, path) for key in names if key in data}
-    return _construct(lambda: kind(**members), kind, path)
+    value = _construct(lambda: kind(**members), kind, path)
+    _set_late_fields(value, data, path)
+    return value
 
 
 def _build_member(data: Any, kind: Any, name: str, path: str) -> Any:

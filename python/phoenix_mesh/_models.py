@@ -1,20 +1,19 @@
-"""Converts Pydantic models to and from JSON, and refuses one whose JSON would arrive as another value.
+"""Converts Pydantic models to and from JSON, and refuses one whose JSON has lost a value.
 
 Pydantic loses values without an error: it masks secrets, writes only the fields of a declared base class, and may write
 a field under a key that it does not read. This module never imports Pydantic.
 """
 
 import collections
-import contextlib
 import dataclasses
 import functools
 import json
 import math
+import re
 import sys
 import typing
 from collections import abc
-from datetime import date, time
-from enum import Enum
+from datetime import datetime, timedelta
 from typing import Any
 
 from ._annotations import is_model, is_record, is_union, member_type, members_of, types_in, unwrapped
@@ -22,7 +21,11 @@ from .errors import MeshError, path_to, unrepresentable
 
 SECRET_ADVICE = "Pass its get_secret_value() if others may read it, or let the handler look the secret up"
 
-_LISTS = (list, tuple, collections.deque, set, frozenset)
+COLLECTIONS = (list, tuple, collections.deque, set, frozenset)
+SCALARS = frozenset({str, int, float, bool, type(None)})
+SURROGATE = re.compile("[\ud800-\udfff]")
+
+_INDEX = re.compile(r"0|[1-9][0-9]{0,9}")
 
 
 def adapter_for(annotation: Any) -> Any:
@@ -71,13 +74,27 @@ def _fields_of(kind: Any) -> dict[str, Any]:
     return kind.model_fields if is_model(kind) else getattr(kind, "__pydantic_fields__", {})
 
 
+def is_root(kind: Any) -> bool:
+    return is_model(kind) and bool(kind.__pydantic_root_model__)
+
+
 def _written_keys(kind: Any) -> dict[str, str]:
     fields = _fields_of(kind).items()
     return {name: field.serialization_alias or name for name, field in fields if field.exclude is not True}
 
 
-def _dataclass_keys(kind: Any) -> dict[str, str]:
-    return {one.name: one.name for one in dataclasses.fields(kind)} if dataclasses.is_dataclass(kind) else {}
+@functools.lru_cache(maxsize=1024)
+def _keys_of(kind: Any) -> dict[str, str]:
+    """The key at which a model or a dataclass writes each field."""
+    is_plain = dataclasses.is_dataclass(kind) and not _fields_of(kind)
+    return {one.name: one.name for one in dataclasses.fields(kind)} if is_plain else _written_keys(kind)
+
+
+def written_keys(value: Any) -> dict[str, str]:
+    """The key of each member that is in the object's JSON."""
+    kind: Any = type(value)
+    extra = is_model(kind) and value.__pydantic_extra__
+    return {name: name for name in extra} | _keys_of(kind) if extra else _keys_of(kind)
 
 
 def _renames_of(kind: Any) -> dict[str, list[Any]]:
@@ -101,7 +118,7 @@ def _with_read_keys(data: Any, annotation: Any) -> Any:
     if is_union(annotation):
         fitting = [one for one in map(unwrapped, arguments) if _may_have_written(one, data)]
         return _with_read_keys(data, fitting[0]) if len(fitting) == 1 else data
-    if getattr(kind, "__pydantic_root_model__", False):
+    if is_root(kind):
         return _with_read_keys(data, kind.model_fields["root"].annotation)
     if isinstance(data, list):
         kinds = arguments if kind is tuple and len(arguments) == len(data) and ... not in arguments else None
@@ -123,9 +140,12 @@ def _with_read_keys(data: Any, annotation: Any) -> Any:
 
 def _may_have_written(annotation: Any, data: Any) -> bool:
     kind = typing.get_origin(annotation) or annotation
-    if not _fields_of(kind) or getattr(kind, "__pydantic_root_model__", False):
-        is_object = is_record(kind) or (isinstance(kind, type) and issubclass(kind, abc.Mapping))
-        return is_model(kind) or (is_object if isinstance(data, dict) else bool(typing.get_args(annotation)))
+    if not _fields_of(kind) or is_root(kind):
+        if is_model(kind) or not isinstance(data, dict):
+            return is_model(kind) or bool(typing.get_args(annotation))
+        if is_record(kind):
+            return all(name in data for name, is_required in members_of(kind).items() if is_required)
+        return isinstance(kind, type) and issubclass(kind, abc.Mapping)
     keys = _written_keys(kind)
     if not isinstance(data, dict) or not all(key in data or name in data for name, key in keys.items()):
         return False
@@ -133,13 +153,13 @@ def _may_have_written(annotation: Any, data: Any) -> bool:
     return all(tag in typing.get_args(one) for tag, one in tags if typing.get_origin(one) is typing.Literal)
 
 
-def dump(model: Any, path: str, is_input: bool) -> Any:
-    """The model's JSON. An output may be shaped by serializers and excluded fields, but an input must be readable."""
+def dump(model: Any, path: str) -> Any:
+    """The model's JSON. Raises ERR_UNREPRESENTABLE."""
     try:
         plain = model.model_dump(mode="json", by_alias=True, warnings=False)
     except Exception as error:
         raise unrepresentable(path, f"is a {type(model).__name__} that Pydantic cannot serialize: {error}") from error
-    _is_unchanged(model, plain, path, is_input)
+    _check_losses(model, plain, path)
     try:
         return _mend(plain, model.model_dump(by_alias=True, warnings=False))
     except TypeError:
@@ -152,10 +172,14 @@ def _mend(plain: Any, original: Any) -> Any:
     if isinstance(plain, dict) and isinstance(original, dict) and len(plain) == len(original):
         return {key: _mend(one, other) for (key, one), other in zip(plain.items(), original.values(), strict=True)}
     if isinstance(plain, list) and isinstance(original, set | frozenset):
-        return in_order(plain)
-    if isinstance(plain, list) and isinstance(original, list | tuple) and len(plain) == len(original):
+        return [one for one in original if _is_not_finite(one)] or in_order(plain)
+    if isinstance(plain, list) and isinstance(original, COLLECTIONS) and len(plain) == len(original):
         return list(map(_mend, plain, original))
-    return original if plain is None and isinstance(original, float) and not math.isfinite(original) else plain
+    return original if plain is None and _is_not_finite(original) else plain
+
+
+def _is_not_finite(value: Any) -> bool:
+    return isinstance(value, float) and not math.isfinite(value)
 
 
 def in_order(items: list[Any]) -> list[Any]:
@@ -166,124 +190,126 @@ def in_order(items: list[Any]) -> list[Any]:
         return sorted(items, key=json.dumps)
 
 
+def check_keys(mapping: Any, keys: abc.Collection[str], path: str) -> None:
+    """`keys` are those of the mapping's JSON."""
+    if len(keys) < len(mapping):
+        raise unrepresentable(path, "has two keys with the same text")
+    if isinstance(mapping, collections.OrderedDict):
+        # JavaScript puts the keys that are indexes of an array first, in their order.
+        ranks = [min(int(key), 2**32 - 1) if _INDEX.fullmatch(key) else 2**32 - 1 for key in keys]
+        if ranks != sorted(ranks):
+            raise unrepresentable(path, "is an OrderedDict whose numeric keys would move. Pass a list of pairs")
+
+
 def is_secret(value: Any) -> bool:
-    return hasattr(type(value), "get_secret_value")
+    kind: Any = type(value)
+    return _is_secret_class(kind)
 
 
-def _is_unchanged(value: Any, plain: Any, path: str, is_input: bool) -> bool:
-    """Whether `plain` is the value's usual JSON. Raises an error if a model within the value has lost something."""
-    if value is None or isinstance(value, str | int | float):
-        return bool(value == plain) or value != value
-    if is_model(type(value)):
-        return _check_model(value, plain, path, is_input)
-    pairs: abc.Iterable[tuple[Any, Any, Any]]
-    if dataclasses.is_dataclass(value) and isinstance(plain, dict):
-        keys = _dataclass_keys(type(value)) | _written_keys(type(value))
-        _check_subclass(value, plain, keys, path)
-        pairs = ((name, getattr(value, name, None), plain.get(key)) for name, key in keys.items())
-    elif isinstance(value, abc.Mapping) and isinstance(plain, dict) and len(value) == len(plain):
-        if any(map(is_secret, value)):
-            return False
-        pairs = zip(value, value.values(), plain.values(), strict=True)
-    elif isinstance(value, _LISTS) and isinstance(plain, list) and len(value) == len(plain):
-        pairs = zip(range(len(plain)), value, plain, strict=True)
-    elif isinstance(value, Enum):
-        return _is_unchanged(value.value, plain, path, is_input)
-    elif isinstance(plain, str) and not is_secret(value):
-        return (
-            plain.replace("Z", "+00:00") == value.isoformat() if isinstance(value, date | time) else plain == str(value)
-        )
-    else:
-        return False
-    # Every item is checked, also after one that has changed.
-    changed = [
-        key for key, one, its in pairs if one is not its and not _is_unchanged(one, its, path_to(path, key), is_input)
-    ]
-    return not changed
+@functools.lru_cache(maxsize=1024)
+def _is_secret_class(kind: Any) -> bool:
+    """Looking up a missing attribute of a model's class is slow."""
+    return hasattr(kind, "get_secret_value")
 
 
-def _check_model(model: Any, plain: Any, path: str, is_input: bool) -> bool:
-    """Returns False if the JSON is not the model's own, which leaves the judgement to the model that contains it."""
-    kind = type(model)
-    values = {name: one for name, one in vars(model).items() if name in kind.model_fields}
-    values |= model.__pydantic_extra__ or {}
-    keys = {name: name for name in values if name not in kind.model_fields} | _written_keys(kind)
-    is_root = kind.__pydantic_root_model__
-    members = {"root": plain} if is_root else plain if isinstance(plain, dict) else {}
-    if members is plain:
-        _check_subclass(model, plain, keys, path)
-    changed = {}
-    for name, value in values.items():
-        key, place = keys.get(name), path if is_root else path_to(path, name)
-        if key not in members or not (value is members[key] or _is_unchanged(value, members[key], place, is_input)):
-            changed[name] = place
-            if key is not None:
-                _check_secrets(value, members.get(key, plain), place)
-    if not changed or not is_input:
-        return True
-    try:
-        copy = validate(plain, kind, path)
-    except Exception:
-        # A receiver with this class gets the same error, and one with another type may expect this JSON.
-        return False
-    for name, place in changed.items():
-        value = values[name]
-        # The receiver makes a default of its own, such as a client or an id.
-        is_default = name not in model.model_fields_set and isinstance(value, abc.Hashable)
-        if not is_default and _differs(value, getattr(copy, name, None), is_written=name in keys):
-            cause = "changed by a serializer" if keys.get(name) in members else "left out of the JSON"
-            advice = 'To send the JSON as it is, pass model_dump(mode="json", by_alias=True)'
-            raise unrepresentable(place, f"is {cause}, so {kind.__name__} would read another value. {advice}")
-    return True
+def is_object(kind: type) -> bool:
+    return is_model(kind) or dataclasses.is_dataclass(kind)
 
 
-def _differs(value: Any, copy: Any, is_written: bool) -> bool:
-    """A field of the type Any gets JSON, such as a list for a tuple, which is no difference."""
-    as_json = sys.modules["pydantic_core"].to_jsonable_python
-    with contextlib.suppress(Exception):
-        return bool(value != copy) and (not is_written or as_json(value) != as_json(copy))
-    return False
+def is_empty(value: Any) -> bool:
+    return value is None or (isinstance(value, abc.Sized) and len(value) == 0)
 
 
-def _check_subclass(value: Any, plain: dict[str, Any], keys: dict[str, str], path: str) -> None:
+@functools.lru_cache(maxsize=1024)
+def _field_names(kind: Any) -> frozenset[str]:
+    return frozenset(kind.model_fields)
+
+
+def members_in(value: Any) -> abc.Iterable[tuple[Any, Any]]:
+    """The fields of an object or the items of a container, each with its name, key or index."""
+    kind: Any = type(value)
+    if isinstance(value, COLLECTIONS):
+        return enumerate(value)
+    if kind is dict:
+        return dict.items(value)
+    if is_model(kind):
+        names = _field_names(kind)
+        fields = {name: one for name, one in vars(value).items() if name in names}
+        return (fields | (value.__pydantic_extra__ or {})).items()
+    if dataclasses.is_dataclass(kind):
+        return ((one.name, getattr(value, one.name)) for one in dataclasses.fields(kind) if hasattr(value, one.name))
+    return value.items() if isinstance(value, abc.Mapping) else ()
+
+
+def _check_losses(model: Any, plain: Any, path: str) -> None:
+    """Walks the model and its JSON together. Below a serializer that has changed the shape, the JSON stays the same."""
+    pending, seen = [(model, plain, path, True)], set()
+    for value, its, place, is_own in pending:
+        if is_secret(value):
+            _check_secret(value, its, place)
+        elif isinstance(value, datetime):
+            if isinstance(its, str) and (value.utcoffset() or timedelta()) % timedelta(minutes=1):
+                raise unrepresentable(place, "has an offset with seconds, which Pydantic drops. Convert it to UTC")
+        elif (id(value), id(its)) not in seen:
+            seen.add((id(value), id(its)))
+            if is_own and isinstance(its, dict):
+                _check_members(value, its, place)
+            if isinstance(value, abc.Mapping):
+                pending += [(key, its, path_to(place, key), False) for key in value if is_secret(key)]
+            if inner := [(key, one) for key, one in members_in(value) if type(one) not in SCALARS]:
+                written = written_members(value, its) if is_own else {}
+                pending += [
+                    (one, written.get(key, its), place if is_root(type(value)) else path_to(place, key), key in written)
+                    for key, one in inner
+                    if not is_object(type(value)) or key in written_keys(value)
+                ]
+
+
+def written_members(value: Any, plain: Any) -> dict[Any, Any]:
+    """The JSON of each member of the value, as far as it can be found."""
+    if is_root(type(value)):
+        return {"root": plain}
+    if is_object(type(value)) and isinstance(plain, dict):
+        # A dataclass outside a model is written with the names of its fields.
+        keys = ((name, key if key in plain else name) for name, key in written_keys(value).items())
+        return {name: plain[key] for name, key in keys if key in plain}
+    if isinstance(value, abc.Mapping) and isinstance(plain, dict) and len(value) == len(plain):
+        return dict(zip(value, plain.values(), strict=True))
+    is_list = isinstance(value, COLLECTIONS) and isinstance(plain, list) and len(value) == len(plain)
+    return dict(enumerate(plain)) if is_list else {}
+
+
+def _check_members(value: Any, plain: dict[str, Any], path: str) -> None:
+    if is_object(type(value)) and not is_root(type(value)):
+        _check_subclass(value, plain, path)
+    elif isinstance(value, abc.Mapping):
+        if any(isinstance(key, str) and SURROGATE.search(key) for key in value):
+            raise unrepresentable(path, "has a key with a lone surrogate, which is not valid Unicode")
+        as_json = functools.partial(sys.modules["pydantic_core"].to_jsonable_python, serialize_unknown=True)
+        # A serializer may have left out some keys.
+        if len(value) == len(plain) or as_json(dict.fromkeys(value)).keys() == plain.keys():
+            check_keys(value, plain, path)
+
+
+def _check_subclass(value: Any, plain: dict[str, Any], path: str) -> None:
     """In a field of a base class's type, Pydantic writes only the fields of that class."""
-    kind = type(value)
+    kind, keys = type(value), written_keys(value)
     missing = [name for name, key in keys.items() if key not in plain]
     if not missing or getattr(getattr(kind, "__pydantic_decorators__", None), "model_serializers", None):
         return
     written = keys.keys() - {*missing, *(getattr(value, "__pydantic_extra__", None) or ())}
-    bases = (one for one in kind.__mro__[1:] if is_model(one) or dataclasses.is_dataclass(one))
-    base = next((one for one in bases if written == {*(_written_keys(one) or _dataclass_keys(one))}), None)
+    base = next((one for one in kind.__mro__[1:] if is_object(one) and written == {*_keys_of(one)}), None)
     for name in missing:
-        one = getattr(value, name, None)
-        is_empty = one is None or (isinstance(one, abc.Sized) and len(one) == 0)
-        if base and not is_empty and not getattr(_fields_of(kind).get(name), "exclude_if", None):
-            advice = f"Declare the field that holds it as {kind.__name__} or as SerializeAsAny[{base.__name__}]"
+        is_lost = not is_empty(getattr(value, name, None))
+        if base and is_lost and not getattr(_fields_of(kind).get(name), "exclude_if", None):
+            advice = f"Declare the field that holds it as {kind.__name__}, or as a union with it"
             problem = f"would be lost, because Pydantic writes only the fields of {base.__name__} there. {advice}"
             raise unrepresentable(path_to(path, name), problem)
 
 
-def _check_secrets(value: Any, plain: Any, path: str) -> None:
+def _check_secret(value: Any, plain: Any, path: str) -> None:
     """A serializer may have revealed a secret, left it out or moved it. Only its mask in the JSON is an error."""
-    pending, seen = [(value, plain, path)], set()
-    for one, its, place in pending:
-        if is_secret(one):
-            secret = one.get_secret_value()
-            mask = str(one).removeprefix("b'").removesuffix("'") if isinstance(secret, bytes) else str(one)
-            if mask and mask != secret and mask in json.dumps(its, ensure_ascii=False):
-                raise unrepresentable(place, f"is a secret, which would arrive as {mask}. {SECRET_ADVICE}")
-        elif id(one) not in seen:
-            seen.add(id(one))
-            for key, member in _members_in(one):
-                is_written = isinstance(its, dict) and isinstance(key, str) and key in its
-                pending.append((member, its[key] if is_written else its, path_to(place, key)))
-
-
-def _members_in(value: Any) -> abc.Iterable[tuple[Any, Any]]:
-    if is_model(type(value)):
-        return {**vars(value), **(value.__pydantic_extra__ or {})}.items()
-    if dataclasses.is_dataclass(value):
-        return ((one.name, getattr(value, one.name, None)) for one in dataclasses.fields(value))
-    if isinstance(value, abc.Mapping):
-        return (*value.items(), *((key, key) for key in value if is_secret(key)))
-    return enumerate(value) if isinstance(value, _LISTS) else ()
+    secret = value.get_secret_value()
+    mask = str(value).removeprefix("b'").removesuffix("'") if isinstance(secret, bytes) else str(value)
+    if mask and mask != secret and mask in json.dumps(plain, ensure_ascii=False):
+        raise unrepresentable(path, f"is a secret, which would arrive as {mask}. {SECRET_ADVICE}")

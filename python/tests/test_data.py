@@ -4,11 +4,14 @@ import dataclasses
 import enum
 import json
 import sys
+import threading
 import uuid
+from collections import OrderedDict, deque
 from collections.abc import Sequence
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Annotated, Any, Literal, NamedTuple, Optional, TypedDict
+from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
@@ -131,6 +134,7 @@ def either_way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) 
         (Annotated[set[int], "note"], {8, 1}, [1, 8]),
         (tuple[int, Size], (1, Size.SMALL), [1, "s"]),
         (tuple[int, ...], (1, 2), [1, 2]),
+        (deque[int], deque([1]), [1]),
         (Sequence[Pair], [Pair(date(2030, 1, 2))], [["2030-01-02", 0]]),
         (dict[int, Options], {1: {"size": Size.SMALL}}, {"1": {"size": "s"}}),
         (
@@ -186,6 +190,13 @@ def test_a_model_uses_its_aliases_and_has_the_same_json_in_every_process() -> No
         (Event(startsAt=NOON, score=object()), "value is a Event that Pydantic cannot"),
         ({"a b": 2**53}, r"value\['a b'\] is an integer that JavaScript would round"),
         ({1: 1, "1": 2}, "value has two keys"),
+        (Holder(held={1: 1, "1": 2}), "value.held has two keys"),
+        ([OrderedDict(a=1) | {"1": 2}], r"value\[0\] is an OrderedDict whose numeric keys would move"),
+        (Holder(held=OrderedDict({2: 1, 1: 2})), "value.held is an OrderedDict"),
+        (pydantic.RootModel[dict[str, int]].model_construct({"\ud800": 1}), "lone surrogate"),
+        (Holder(held={float("nan")}), r"value.held\[0\] is nan"),
+        (pydantic.RootModel[deque[float]](deque([float("nan")])), r"value\[0\] is nan"),
+        (Holder(held=datetime(1880, 1, 1, tzinfo=ZoneInfo("Europe/Berlin"))), "value.held has an offset with seconds"),
         ({(1, 2): 1}, "value has the key"),
         ([b""], r"value\[0\] is bytes"),
         (["\ud800"], "lone surrogate"),
@@ -232,3 +243,128 @@ def test_a_class_reads_the_keys_that_it_writes() -> None:
     assert to_plain(inner, "data") == {"out": 1, "read": 2, "next": None}
     assert from_plain(to_plain(value, "data"), dict[str, Renamed]) == value
     assert from_plain(to_plain([Aliased(7)]), list[Aliased]) == [Aliased(7)]
+
+
+class Session(pydantic.BaseModel):
+    user: str = "ada"
+    _token: Any = None
+    _initial: str = ""
+    _opened: uuid.UUID = pydantic.PrivateAttr(default_factory=uuid.uuid4)
+    _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
+    _row_cache: dict[int, int] = {}
+    _length: int | None = None
+
+    def model_post_init(self, _: Any) -> None:
+        self._initial = self.user[0]
+
+    @property
+    def length(self) -> int:
+        self._length = self._length or len(self.user)
+        return self._length
+
+    def holding(self, token: Any) -> "Session":
+        self._token = token
+        return self
+
+
+class Team(pydantic.BaseModel):
+    name: str
+    sessions: list[Session]
+
+    def model_post_init(self, _: Any) -> None:
+        for one in self.sessions:
+            one._token = (self.name, self)
+
+
+@dataclasses.dataclass
+class Visit:
+    session: Session
+
+
+@pytest.mark.parametrize("path", ["data", "result", "part"])
+@pytest.mark.parametrize("token", ["tea", 0, Size.SMALL, [NOON], {"tenant": "a", "lock": threading.Lock()}, SECRET])
+def test_a_private_attribute_that_would_be_lost_is_refused(path: str, token: Any) -> None:
+    session = Session().holding(token)
+    places = {"": session, r"\[0\]": [session], ".session": Visit(session), ".held.a": Holder(held={"a": session})}
+    for place, value in places.items():
+        with pytest.raises(MeshError, match=f"ERR_UNREPRESENTABLE: .* {path}{place}._token is private"):
+            to_plain(value, path)
+    assert to_plain(session, "progress") == {"user": "ada"}
+
+
+@pytest.mark.parametrize("path", ["data", "result"])
+def test_a_private_attribute_that_the_receiver_makes_itself_is_accepted(path: str) -> None:
+    used = Session()
+    used._row_cache[1] = used.length
+    for session in (Session(), used, Session().holding(threading.Lock()), Session().holding([print])):
+        assert to_plain(session, path) == {"user": "ada"}
+    assert to_plain(Team(name="a", sessions=[Session()]), path) == {"name": "a", "sessions": [{"user": "ada"}]}
+    used.user = "bob"
+    with pytest.raises(MeshError, match=r"\._initial is private"):
+        to_plain(used, path)
+
+
+@dataclasses.dataclass
+class Cart:
+    prices: list[int]
+    bounds: Any = dataclasses.field(init=False)
+    paid: date | None = dataclasses.field(init=False, default=None)
+
+    def __post_init__(self) -> None:
+        self.bounds = (min(self.prices), max(self.prices))
+
+
+@pytest.mark.usefixtures("either_way")
+def test_a_field_that_the_constructor_does_not_take_is_carried() -> None:
+    cart = Cart([2, 1])
+    cart.paid = date(2030, 1, 2)
+    assert from_plain(to_plain({"a": [cart]}, "data"), dict[str, list[Cart]]) == {"a": [cart]}
+    assert from_plain({"prices": [1]}, Cart) == Cart([1])
+    with pytest.raises(MeshError, match=r"ERR_VALIDATION: data\.paid"):
+        from_plain({"prices": [1], "paid": "never"}, Cart)
+
+
+class Cat(pydantic.BaseModel):
+    name: str
+
+
+class Choice(pydantic.BaseModel):
+    pet: Animal | Cat | None = None
+    counts: dict[int | str, int] = {}
+    greeting: Annotated[str, pydantic.AfterValidator(lambda text: f"{text}!")] = ""
+
+
+@dataclasses.dataclass
+class Kennel:
+    pet: Animal
+    loose: Any = None
+    number: int = 0
+
+
+@pytest.mark.parametrize(
+    ("value", "problem"),
+    [
+        (Choice(greeting="hi"), "data.greeting is changed by a serializer or a validator"),
+        (Choice.model_construct(pet=Cat(name="a")), "data.pet is of the type Cat, but Choice would read it as Animal"),
+        (Choice(counts={1: 1}), r"data.counts\[1\] is of the type int, but Choice would read it as str"),
+        (Kennel(Dog(name="a", tricks=["sit"])), "data.pet is of the type Dog, but Kennel would read it as Animal"),
+    ],
+)
+def test_data_that_its_class_would_read_as_another_value_is_refused(value: object, problem: str) -> None:
+    with pytest.raises(MeshError, match=f"ERR_UNREPRESENTABLE: .*{problem}"):
+        to_plain(value, "data")
+
+
+def test_an_annotation_may_convert_a_value() -> None:
+    number: Any = "7"
+    kennel = Kennel(Dog(name="a"), {1: (NOON, {Size.SMALL})}, number)
+    expected = Kennel(Animal(name="a"), {"1": [NOON.isoformat(), ["s"]]}, 7)
+    assert from_plain(to_plain(kennel, "data"), Kennel) == expected
+
+
+@pytest.mark.parametrize("fold", [0, 1])
+@pytest.mark.parametrize("day", [(7, 1), (10, 27), (3, 31)], ids=["usual", "repeated", "skipped"])
+def test_a_time_in_a_zone_arrives_as_the_same_instant_and_offset(day: tuple[int, int], fold: int) -> None:
+    at = datetime(2030, *day, 2, 30, fold=fold, tzinfo=ZoneInfo("Europe/Berlin"))
+    for copy in (from_plain(to_plain(at), datetime), from_plain(to_plain(Event(startsAt=at), "data"), Event).at):
+        assert (copy.timestamp(), copy.isoformat()) == (at.timestamp(), at.isoformat())

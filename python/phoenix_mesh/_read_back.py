@@ -1,0 +1,211 @@
+"""Refuses a model or dataclass that its own class would read back from its JSON as another value.
+
+The sender does not know the receiver's annotation, so the value's class stands for it. If that class cannot read the
+JSON, nothing is refused: a receiver with the class gets the same error, and any other may expect this JSON.
+"""
+
+import contextlib
+import dataclasses
+import functools
+import typing
+from collections import abc
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from ._annotations import is_model, is_union, member_type, types_in, unwrapped
+from ._attributes import is_cache, is_live, is_reply
+from ._codecs import codec_for
+from ._models import COLLECTIONS, SCALARS, is_empty, is_object, is_root, members_in, written_keys
+from .errors import path_to, unrepresentable
+
+# Stands for the copy where the receiver gets only JSON, or no value at all.
+_MISSING: Any = object()
+_AS_JSON = 'To send the JSON as it is, pass a dict, such as model_dump(mode="json", by_alias=True)'
+
+
+class _Change(NamedTuple):
+    path: str
+    copy: Any
+    problem: str
+    is_certain: bool = False
+
+
+def check(value: Any, path: str, is_input: bool, read_back: abc.Callable[[Any], Any]) -> None:
+    """An output may be shaped by serializers and excluded fields, so only its private attributes are compared."""
+    if is_input or _has_private_attributes(value):
+        _Checker(is_input, read_back).check(value, path)
+
+
+def _has_private_attributes(value: Any) -> bool:
+    pending, seen = [value], set()
+    for one in pending:
+        if id(one) not in seen:
+            seen.add(id(one))
+            if _private_of(one):
+                return True
+            pending += [member for _, member in members_in(one) if type(member) not in SCALARS]
+    return False
+
+
+def _private_of(value: Any) -> dict[str, Any]:
+    return (value.__pydantic_private__ or {}) if is_model(type(value)) else {}
+
+
+class _Checker:
+    def __init__(self, is_input: bool, read_back: abc.Callable[[Any], Any]) -> None:
+        self._is_input, self._read_back = is_input, read_back
+        self._checked: set[int] = set()
+
+    def check(self, value: Any, path: str) -> None:
+        if id(value) in self._checked:
+            return
+        self._checked.add(id(value))
+        if not (changes := self._compare(value, path)):
+            return
+        # Two copies differ where the class makes a value for each instance, such as an id or a time.
+        others = {one.path: one.copy for one in self._compare(value, path)}
+        for one in changes:
+            if one.is_certain or _is_same(one.copy, others.get(one.path, _MISSING)):
+                raise unrepresentable(one.path, one.problem)
+
+    def _compare(self, value: Any, path: str) -> list[_Change]:
+        copy = _MISSING
+        with contextlib.suppress(Exception):
+            copy = copy if is_reply(type(value)) else self._read_back(value)
+        if _is_equal(value, copy):
+            return []
+        return list(self._in_object(value, copy if _has_same_class(value, copy) else _MISSING, path, ()))
+
+    def _in_object(self, value: Any, copy: Any, path: str, parents: tuple[int, ...]) -> abc.Iterator[_Change]:
+        kind: Any = type(value)
+        keys, copies = written_keys(value), dict(members_in(copy))
+        effect = f"so {kind.__name__} would read another value"
+        for name, one in _compared_members(value).items():
+            place = path if is_root(kind) else path_to(path, name)
+            its = copies.get(name, _MISSING)
+            if name in keys:
+                yield from self._in_member(one, its, place, (kind, name), (*parents, id(value)))
+            elif self._is_input and copy is not _MISSING and not _is_same(one, its):
+                is_set = name in getattr(value, "model_fields_set", ())
+                # The receiver makes a default of its own.
+                if is_set or not isinstance(one, abc.Hashable) or not is_model(kind):
+                    yield _Change(place, its, f"is left out of the JSON, {effect}. {_AS_JSON}", is_set)
+        for name, one in _private_of(value).items() if copy is not _MISSING else ():
+            if not _is_same(one, its := _private_of(copy).get(name, _MISSING)) and not is_cache(kind, name):
+                yield _Change(path_to(path, name), its, f"is private, {effect}. Make it a field. {_AS_JSON}")
+
+    def _in_member(
+        self, value: Any, copy: Any, path: str, field: tuple[type, str], parents: tuple[int, ...]
+    ) -> abc.Iterator[_Change]:
+        kind = type(value)
+        if _is_equal(value, copy) or id(value) in parents or codec_for(kind):
+            return
+        if is_object(kind) and _has_same_class(value, copy):
+            yield from self._in_object(value, copy, path, parents)
+            return
+        items = _paired_items(value, copy)
+        if self._is_input and copy is not _MISSING and (problem := _problem_of(value, copy, field, items is not None)):
+            yield _Change(path, copy, f"{problem}. {_AS_JSON}")
+        if is_object(kind):
+            self.check(value, path)
+            return
+        for key, one, its in items or ((key, one, _MISSING) for key, one in members_in(value)):
+            if type(one) not in SCALARS or (its is not _MISSING and not _is_equal(one, its)):
+                yield from self._in_member(one, its, path_to(path, key), field, (*parents, id(value)))
+
+
+def _problem_of(value: Any, copy: Any, field: tuple[type, str], has_items: bool) -> str | None:
+    """Another type is no problem if the annotation asks for it, as `Any` gets a list for a tuple."""
+    kind, reader = type(value), field[0].__name__
+    if kind is not type(copy) and copy is not None:
+        # A model writes the fields of a subclass only if its annotation says so.
+        is_base = not is_model(field[0]) and is_object(type(copy)) and isinstance(value, type(copy))
+        if kind in _alternatives_in(*field) or (is_base and _has_more(value, copy)):
+            return f"is of the type {kind.__name__}, but {reader} would read it as {type(copy).__name__}"
+        if {kind, type(copy)} != {int, float}:
+            return None
+    if has_items or (isinstance(value, set | frozenset) and _is_like_set(value, copy, field)):
+        return None
+    return f"is changed by a serializer or a validator, so {reader} would read another value"
+
+
+def _has_more(value: Any, base: Any) -> bool:
+    names = dict(members_in(base))
+    return any(name not in names and not is_empty(one) for name, one in _compared_members(value).items())
+
+
+def _is_like_set(value: Any, copy: Any, field: tuple[type, str]) -> bool:
+    """The items of two sets cannot be paired, so those without an equal one are judged by their types."""
+    if copy is None or len(value) != len(copy):
+        return False
+    lost, gained = set(map(type, value - copy)), set(map(type, copy - value))
+    return not (lost & gained & SCALARS or (lost - gained) & _alternatives_in(*field))
+
+
+@functools.lru_cache(maxsize=256)
+def _alternatives_in(kind: Any, name: str) -> frozenset[Any]:
+    """The classes between which a union in the field's annotation chooses. Their JSON may be the same."""
+    try:
+        annotation = kind.model_fields[name].annotation if is_model(kind) else member_type(kind, name)
+    except Exception:
+        return frozenset()
+    unions = (typing.get_args(one) for one in map(unwrapped, types_in(annotation, False)) if is_union(one))
+    choices = ([unwrapped(one) for one in union if one is not type(None)] for union in unions)
+    return frozenset(typing.get_origin(one) or one for each in choices if len(each) > 1 for one in each)
+
+
+def _paired_items(value: Any, copy: Any) -> list[tuple[Any, Any, Any]] | None:
+    """The keys and items of a container, each with its copy. None if they cannot be paired."""
+    if isinstance(value, abc.Mapping) and isinstance(copy, abc.Mapping) and len(value) == len(copy):
+        if value.keys() == copy.keys():
+            return [(key, one, copy[key]) for key, one in value.items()]
+        return [
+            (item[0], *pair)
+            for item, its in zip(value.items(), copy.items(), strict=True)
+            for pair in zip(item, its, strict=True)
+        ]
+    is_ordered = all(isinstance(one, COLLECTIONS) and not isinstance(one, abc.Set) for one in (value, copy))
+    return list(zip(range(len(value)), value, copy, strict=True)) if is_ordered and len(value) == len(copy) else None
+
+
+def _compared_members(value: Any) -> dict[str, Any]:
+    is_dataclass = dataclasses.is_dataclass(value)
+    ignored = {one.name for one in dataclasses.fields(value) if not one.compare} if is_dataclass else ()
+    return {name: one for name, one in members_in(value) if name not in ignored}
+
+
+def _has_same_class(value: Any, copy: Any) -> bool:
+    """The type arguments of a generic model do not count."""
+    first, second = (
+        getattr(type(one), "__pydantic_generic_metadata__", {}).get("origin") or type(one) for one in (value, copy)
+    )
+    return first is second
+
+
+def _is_equal(value: Any, copy: Any) -> bool:
+    if copy is _MISSING:
+        return value is copy
+    try:
+        # In an hour that a zone repeats or skips, `==` denies that a time equals the same instant in any other zone.
+        if isinstance(value, datetime) and isinstance(copy, datetime):
+            return not value - copy
+        is_equal: Any = value is copy or value == copy
+        # NumPy compares the items, and NaN differs from itself.
+        return bool(is_equal.all() if hasattr(is_equal, "all") else is_equal or (value != value and copy != copy))
+    except Exception:
+        return False
+
+
+def _is_same(value: Any, copy: Any, parents: tuple[int, ...] = ()) -> bool:
+    """Compares what is not in the JSON. Live objects do not count, because the receiver has its own."""
+    if _is_equal(value, copy) or id(value) in parents or (value is not _MISSING and is_live(value)):
+        return True
+    parents = (*parents, id(value))
+    if is_object(type(value)):
+        members, copies = (_compared_members(one) | _private_of(one) for one in (value, copy))
+        pairs = ((one, copies.get(name, _MISSING)) for name, one in members.items())
+        return _has_same_class(value, copy) and all(_is_same(*pair, parents) for pair in pairs)
+    if (items := _paired_items(value, copy)) is not None:
+        return all(_is_same(one, its, parents) for _, one, its in items)
+    held = [one for _, one in members_in(value)]
+    return bool(held) and all(map(is_live, held))
