@@ -3,7 +3,7 @@
 The attempt in which the step fails catches the original, with its live objects. A later one catches the copy. Two rules
 keep them from taking different branches:
 
-- Text that is too long, and a credential in the message, are changed in the original too.
+- Text that is too long, and a credential within a text, are changed in the original too.
 - Any other part that is not stored becomes `Unavailable` in the copy.
 
 A copy has a record for each exception that the first refers to, and a list of their long texts, which are often
@@ -22,7 +22,8 @@ from collections.abc import Callable
 from typing import Any, AnyStr
 
 from ._classes import find, name_of
-from ._responses import at, describe_part, provider_fields, restore_part, text_at
+from ._hidden_parts import MAX_DEPTH, described_part, named_items, restored_part, without_credentials
+from ._responses import at, provider_fields, text_at
 from ._secrets import is_secret_name, masked, redacted
 from ._stored import decode, encode
 from ._unavailable import SECRET, Unavailable, stored_form
@@ -33,7 +34,6 @@ RESTORED = "__mesh_restored__"
 # The longest text or value of each try to make a copy fit.
 _LIMITS = (2**22, 2**20, 2**18, 2**17, 2**16, 3 * 2**14, 2**15, 3 * 2**13, 2**14, 2**13, 2**12, 2**10, 2**8)
 _CUT = "\n[... cut, because the exception is too large to store ...]\n"
-_MAX_DEPTH = 32
 _LONG_TEXT = 128
 _SECRET = stored_form(SECRET, "text")
 _CONTAINERS = {"list": list, "tuple": tuple}
@@ -43,10 +43,10 @@ _log = logging.getLogger("phoenix_mesh")
 
 def pack(error: BaseException, max_chars: int) -> str | None:
     """The compressed copy, or None if none fits. It may shorten and mask the text of the error and of its causes."""
-    has_cut = False
+    has_cut, masked_ids = False, set[int]()
     # The exception that was being handled is left out before any text is cut.
     for limit, has_context in ((_LIMITS[0], True), *((limit, False) for limit in _LIMITS)):
-        recorder = _Recorder(limit, has_context)
+        recorder = _Recorder(limit, has_context, masked_ids)
         with contextlib.suppress(Exception):
             text = json.dumps(recorder.record_all(error), separators=(",", ":"), ensure_ascii=False)
             if packed := _compressed(text.encode(errors="surrogatepass"), max_chars * 4 // 5):
@@ -128,13 +128,22 @@ def _set(error: BaseException, name: str, value: Any) -> None:
         BaseException.__setattr__(error, name, value)
 
 
+def _mask_text(error: BaseException) -> None:
+    """A class may compute its text from a part that keeps its credential, such as its `token`."""
+    if (text := masked(own := text_of(error))) != own:
+        with contextlib.suppress(Exception):
+            _set(error, "__class__", _subclass([type(error)], __str__=lambda _: text, __slots__=()))
+
+
 class _Recorder:
     """One try, in which no text or value is longer than `limit`."""
 
-    def __init__(self, limit: int, has_context: bool) -> None:
+    def __init__(self, limit: int, has_context: bool, masked_ids: set[int]) -> None:
         self.has_cut = False
         self._limit = limit
         self._has_context = has_context
+        # The exceptions that this try or an earlier one has masked.
+        self._masked = masked_ids
         self._max_errors = min(max(limit // 64, 8), 4096)
         # Ends a try that cannot fit.
         self._chars_left = min(max(32 * limit, 2**18), 2**23)
@@ -146,7 +155,8 @@ class _Recorder:
         self._index(error)
         records = [self._record(one) for one in self._errors]
         # The text of an exception may include that of another, which had to change first.
-        for one, record in zip(self._errors, records, strict=True):
+        for one, record in reversed([*zip(self._errors, records, strict=True)]):
+            _mask_text(one)
             record["text"] = self._text(_stored_text(text_of(one), self._limit))
         return {"records": records, "texts": list(self._texts)}
 
@@ -179,32 +189,34 @@ class _Recorder:
             "members": [index for one in members if (index := self._index(one)) is not None],
             "cause": self._index(error.__cause__),
             "args": [self._value(one) for one in (error.args[:1] if members else error.args)],
-            "attributes": {
-                name: self._value(one, name)
-                for name, one in attributes_of(error).items()
-                if not (members and name.lstrip("_") == "exceptions")
-            },
-            "context": self._index(error.__context__)
-            if self._has_context
-            else self._indexes.get(id(error.__context__)),
-            "suppresses": error.__suppress_context__,
         }
+        attributes = {
+            name: self._value(one, name)
+            for name, one in attributes_of(error).items()
+            if not (members and name.lstrip("_") == "exceptions")
+        }
+        context = self._index(error.__context__) if self._has_context else self._indexes.get(id(error.__context__))
+        record |= {"attributes": attributes, "context": context, "suppresses": error.__suppress_context__}
+        if isinstance(error, AttributeError) and (owner := at(error, "obj")) is not None:
+            attributes["obj"] = ["value", stored_form(f"a live {type(owner).__name__}", owner)]
         return record | (self._problems_of(error) if is_validation_error(kind) else {})
 
     def _adjust(self, error: BaseException) -> None:
         """Gives the original the text that its copy will have."""
 
-        def adjusted(value: Any, is_message: bool) -> Any:
-            if type(value) not in (str, bytes) or (len(value) <= self._limit and not is_message):
-                return value
-            self.has_cut |= len(value) > self._limit
+        is_masked = id(error) in self._masked
+        self._masked.add(id(error))
+
+        def adjusted(value: Any, name: str = "") -> Any:
+            if type(value) not in (str, bytes) or len(value) <= self._limit:
+                return value if is_masked else without_credentials(value, name)
+            self.has_cut = True
             return _stored_text(value, self._limit)
 
-        args = error.args
         for name, value in attributes_of(error).items():
-            if (text := adjusted(value, name == "message" or any(value is one for one in args))) is not value:
-                _set(error, name, text)
-        _set(error, "args", tuple(adjusted(one, True) for one in args))
+            if (new := adjusted(value, name)) is not value:
+                _set(error, name, new)
+        _set(error, "args", tuple(map(adjusted, error.args)))
 
     def _problems_of(self, error: Any) -> dict[str, Any]:
         is_hidden = "input_value=" not in text_of(error)
@@ -228,12 +240,12 @@ class _Recorder:
     def _describe(self, value: Any, name: str, parents: tuple[int, ...]) -> list[Any]:
         kind = type(value)
         if kind is Unavailable:
-            return ["value", stored_form(value._what)]
+            return ["value", stored_form("", value)]
         if isinstance(value, BaseException):
             index = self._index(value)
             return ["value", stored_form("too large", value)] if index is None else ["index", index]
         if kind in (dict, list, tuple):
-            if len(value) > self._limit // 8 or len(parents) > _MAX_DEPTH or id(value) in parents:
+            if len(value) > self._limit // 8 or len(parents) > MAX_DEPTH or id(value) in parents:
                 return ["value", stored_form("too large", value)]
             parents = (*parents, id(value))
             if kind is dict:
@@ -241,16 +253,16 @@ class _Recorder:
                     [self._describe(key, "", parents), self._describe(one, key, parents)] for key, one in value.items()
                 ]
                 return ["dict", items]
-            names = [name, value[0]] if len(value) == 2 and type(value[0]) is str else [name] * len(value)
-            return [kind.__name__, [self._describe(*pair, parents) for pair in zip(value, names, strict=True)]]
+            return [kind.__name__, [self._describe(one, key, parents) for key, one in named_items(value, name)]]
         if isinstance(value, str | bytes) and len(value) > self._limit:
             return ["value", stored_form("too large", value)]
+        # A text that still has a credential could not be changed in the original.
         if kind in (str, bytes) and len(value) >= _LONG_TEXT and not is_secret_name(name):
-            return self._text(masked(value))
+            return self._text(value) if masked(value) == value else ["value", _SECRET]
         try:
-            described = ["value", redacted(encode(masked(value) if kind in (str, bytes) else value), name, _SECRET)]
+            described = ["value", redacted(encode(value), name, _SECRET)]
         except Exception:
-            part = describe_part(value, self._limit, is_whole=True)
+            part = described_part(value, self._limit)
             described = ["part", part] if part else ["value", stored_form(f"a live {kind.__name__}", value)]
         self._spend(len(json.dumps(described[1], ensure_ascii=False)))
         return described
@@ -290,15 +302,9 @@ def rebuild_one(
                 return _CONTAINERS[form](map(value_of, content))
             if form == "dict":
                 return {value_of(key): value_of(one) for key, one in content}
-            if forms and form in forms:
-                return forms[form](content)
-            return (
-                rebuild_one(content, [])
-                if form == "error"
-                else restore_part(content)
-                if form == "part"
-                else decode(content)
-            )
+            if form == "error":
+                return rebuild_one(content, [])
+            return {"value": decode, "part": restored_part, **(forms or {})}[form](content)
         except Exception:
             return Unavailable("not readable by this program")
 

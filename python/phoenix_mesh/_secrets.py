@@ -1,5 +1,6 @@
 """Recognises credentials in an exception, which the voters would store and the dashboard would show."""
 
+import base64
 import re
 from typing import Any, AnyStr
 
@@ -7,7 +8,9 @@ MASK = "***"
 
 _SECRET = r"(?:api[-_]?key|token|secret|password|passwd|credentials?|signature|authorization|cookie)"
 _NAME = re.compile(rf"(?:{_SECRET}|(?:secret|access|private)[-_]?key)$", re.IGNORECASE)
-_HEADER = re.compile(r"(?!.*rate-?limit).*(?:auth|cookie|token|key|secret|session|sign|credential|pass|jwt)", re.I)
+_HEADER = re.compile(
+    r"(?!.*(?:rate-?limit|-authenticate$)).*(?:auth|cookie|token|key|secret|session|sign|credential|pass|jwt)", re.I
+)
 # Each starts with fixed characters, which makes the search in a long output fast.
 _TEXTS = (
     re.compile(r"(://)[^/\s@'\"]+(?=@)"),
@@ -39,16 +42,21 @@ def clean(text: str, chars: int | None = None) -> str:
     return masked(text[: chars and chars + 4096])[:chars].encode(errors="replace").decode()
 
 
-def redacted(data: Any, name: str = "", replacement: Any = MASK) -> Any:
-    """JSON in which each text is masked, and replaced if its name is that of a secret."""
+def redacted(data: Any, name: str = "", stand_in: Any = None) -> Any:
+    """JSON without credentials. A `stand_in` replaces each value that has one, which is otherwise masked."""
     if isinstance(data, str):
-        return replacement if data and is_secret_name(name) else clean(data)
+        text = MASK if data and is_secret_name(name) else clean(data)
+        return stand_in if stand_in and (text != data or (data and is_secret_name(name))) else text
     if isinstance(data, list):
         is_pair = len(data) == 2 and isinstance(data[0], str)
-        return [redacted(one, data[0] if is_pair and at else name, replacement) for at, one in enumerate(data)]
+        return [redacted(one, data[0] if is_pair and at else name, stand_in) for at, one in enumerate(data)]
     if not isinstance(data, dict):
         return data
     # The stored form of a value, such as bytes, cannot be read with a replacement for its text.
-    if "$py" in data and isinstance(data.get("value"), str) and is_secret_name(name):
-        return replacement
-    return {key: redacted(one, name if key == "value" else key, replacement) for key, one in data.items()}
+    if "$py" in data and isinstance(content := data.get("value"), str):
+        own: Any = base64.b64decode(content) if data["$py"] in ("bytes", "bytearray", "str") else content
+        if is_secret_name(name) or masked(own) != own:
+            return stand_in or MASK
+    if stand_in and any(masked(key) != key for key in data):
+        return stand_in
+    return {masked(key): redacted(one, name if key == "value" else key, stand_in) for key, one in data.items()}

@@ -30,11 +30,12 @@ from zoneinfo import ZoneInfo
 
 from . import _subclasses
 from ._annotations import is_model
+from ._attributes import is_cache, is_lazy, is_live, is_reply
 from ._classes import describe_type, find, find_type, name_of
 from ._codecs import BY_NAME, codec_for
 from ._data import MAX_DEPTH, is_json_scalar, is_numpy
 from ._models import SECRET_ADVICE, adapter_for, is_secret
-from ._unavailable import Unavailable
+from ._unavailable import LeftOut, Unavailable
 from .errors import MeshError, path_to
 
 TAG = "$py"
@@ -179,7 +180,7 @@ def _encode_container(value: Any, path: str, parents: tuple[int, ...]) -> Any:
     else:
         problem = f"is of the type {_label(kind)}. {advice}. Read a stream or response inside the step"
     unsupported = _Unsupported("ERR_UNREPRESENTABLE", _unstorable(path, problem).message)
-    unsupported.is_live = callable(value) or kind.__eq__ is object.__eq__
+    unsupported.is_live = is_live(value)
     raise unsupported
 
 
@@ -256,6 +257,8 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
     fields = {name: one for name, one in vars(model).items() if name in kind.model_fields}
     extra = model.__pydantic_extra__ or {}
     origin = kind.__pydantic_generic_metadata__["origin"]
+    private = model.__pydantic_private__ or {}
+    encoded = _storable(private, path, parents, lambda _: True)
     return _instance(
         "model",
         origin or kind,
@@ -263,7 +266,8 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
         generic=origin and describe_type(kind),
         extra=_encode_dict(extra, path, parents),
         unset=[_encode(name, path, ()) for name in (*fields, *extra) if name not in model.model_fields_set],
-        private=_storable(model.__pydantic_private__ or {}, path, parents, lambda _: True),
+        private=encoded,
+        lostPrivate=_lost(kind, private, encoded),
     )
 
 
@@ -287,10 +291,13 @@ def _encode_fields(owner: Any, fields: dict[str, Any], path: str, parents: tuple
             adapted.append(name)
     others = {name: one for name, one in _subclasses.state_of(owner).items() if name not in fields}
     is_plain = not any(map(_SPECIAL_KEY.fullmatch, encoded))
+    has_default = functools.partial(_has_default, type(owner))
+    attributes = _storable(others, path, parents, has_default)
     return {
         "value": encoded if is_plain else _tagged("dict", [list(pair) for pair in encoded.items()]),
         "adapted": adapted,
-        "attributes": _storable(others, path, parents, functools.partial(_has_default, type(owner))),
+        "attributes": attributes,
+        "lost": _lost(type(owner), filter(has_default, filter(_is_name, others)), attributes),
     }
 
 
@@ -309,12 +316,27 @@ def _storable(
     encoded = {}
     for name, value in attributes.items():
         try:
-            if isinstance(name, str) and name.isidentifier() and not name.startswith("__"):
+            if _is_name(name):
                 encoded[name] = _encode(value, path_to(path, name), parents)
         except MeshError as error:
             if isinstance(error, _Unsupported) and not error.is_live and is_needed and is_needed(name):
                 raise
     return encoded
+
+
+def _is_name(name: object) -> bool:
+    return isinstance(name, str) and name.isidentifier() and not name.startswith("__")
+
+
+def _lost(kind: type, names: Iterable[str], stored: dict[str, Any]) -> list[str]:
+    """The attributes that were left out, and that the class does not fill again by itself."""
+    missing = [name for name in names if name not in stored]
+    return [name for name in missing if not (is_reply(kind) or is_cache(kind, name) or is_lazy(kind, name))]
+
+
+def _stand_ins(kind: type, names: Iterable[str], default_of: Callable[[str], Any]) -> dict[str, Any]:
+    """A default that is a live object itself, such as a new lock, serves as well as the original."""
+    return {name: LeftOut(f"{kind.__name__}.{name}") for name in names if not is_live(default_of(name))}
 
 
 def _has_default(kind: type, name: str) -> bool:
@@ -503,6 +525,7 @@ def _rebuild_model(kind: Any, stored: dict[str, Any], data: dict[str, Any]) -> A
     for name, attribute in kind.__private_attributes__.items():
         if name not in private and (value := _default_of(attribute, fields)) is not dataclasses.MISSING:
             private[name] = value
+    private |= _stand_ins(kind, private.keys() & data.get("lostPrivate", ()), private.get)
     if not kind.__pydantic_root_model__:
         object.__setattr__(model, "__pydantic_extra__", extra if has_extra else None)
     if kind.__private_attributes__ or not kind.__pydantic_root_model__:
@@ -524,7 +547,9 @@ def _default_of(field: Any, fields: dict[str, Any]) -> Any:
 
 def _add_attributes(instance: Any, data: dict[str, Any]) -> None:
     fields = vars(instance) if is_model(type(instance)) else [one.name for one in dataclasses.fields(instance)]
-    attributes = decode(data.get("attributes", {})).items()
+    kind = type(instance)
+    lost = _stand_ins(kind, data.get("lost", ()), lambda name: getattr(kind, name, None))
+    attributes = (decode(data.get("attributes", {})) | lost).items()
     _subclasses.set_state(instance, {name: one for name, one in attributes if name not in fields})
 
 

@@ -11,7 +11,7 @@ import pydantic
 import pytest
 from javascript import in_javascript
 from provider import Provider
-from test_thrown import readable
+from test_thrown import readable, wrapped
 
 from phoenix_mesh import MeshError
 from phoenix_mesh._data import to_plain
@@ -81,7 +81,7 @@ def judge(errors: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     copies = {name: restore(stored) for name, (_, stored) in results.items()}
     for name, error in errors.items():
         assert isinstance(copies[name], type(error))
-        assert str(copies[name]) == str(error).replace(KEY, "***")
+        assert str(copies[name]) == str(error)
     return {name: verdict for name, (verdict, _) in results.items()}, copies
 
 
@@ -121,12 +121,49 @@ def test_a_response_keeps_its_body_and_headers(library: str, provider: Provider)
         error.response.json(),
         error.response.text,
     )
-    assert dict(copy.response.headers.items()) == {
-        name: value.replace(KEY, "***") for name, value in error.response.headers.items()
-    }
+    originals, copies = ({name.lower(): value for name, value in one.response.headers.items()} for one in (error, copy))
+    assert originals.pop("x-session-id") == KEY
+    for hidden in (copies.pop("x-session-id"), copy.response.headers.get("X-Session-Id")):
+        with pytest.raises(MeshError, match=r"ERR_UNREPRESENTABLE: .* is a secret"):
+            str(hidden)
+    assert (copies, str(copy.response.url)) == (originals, str(error.response.url))
+    with pytest.raises(MeshError if library == "requests" else RuntimeError):
+        copy.response.elapsed.total_seconds()
     assert getattr(copy, "body", None) == getattr(error, "body", None)
     with pytest.raises(MeshError, match="ERR_UNREPRESENTABLE"):
         copy.response.request.headers.get("content-type")
+
+
+@pytest.mark.parametrize("library", CLIENTS)
+def test_a_cookie_is_only_in_the_original(library: str, provider: Provider) -> None:
+    provider.answer(401, {"message": f"Bearer {KEY}"}, {"Set-Cookie": f"id={KEY}", "WWW-Authenticate": "Basic"})
+    error = error_of(CLIENTS[library], provider.url)
+    copy = judge({"refused": error})[1]["refused"]
+
+    def headers_of(one: Any) -> Any:
+        if library == "botocore":
+            return one.response["ResponseMetadata"]["HTTPHeaders"]
+        return one.headers if library in ("urllib", "aiohttp") else one.response.headers
+
+    assert headers_of(error)["set-cookie"] == f"id={KEY}"
+    for one in (copy, restore(describe(wrapped(RuntimeError(), copy))).__cause__):
+        assert (headers_of(one)["www-authenticate"], "set-cookie" in headers_of(one)) == ("Basic", True)
+        assert KEY not in f"{headers_of(one)}"
+        with pytest.raises(MeshError, match=r"ERR_UNREPRESENTABLE: .* is a secret"):
+            headers_of(one)["set-cookie"].startswith("id=")
+    if hasattr(getattr(error, "response", None), "json"):
+        assert copy.response.json() == error.response.json() == {"message": "Bearer ***"}
+        with pytest.raises(MeshError, match="ERR_UNREPRESENTABLE"):
+            copy.response.cookies.get("id")
+
+
+def test_a_request_that_the_program_keeps_has_its_key(provider: Provider) -> None:
+    provider.answer(503, {})
+    request = httpx.Request("POST", f"{provider.url}?key={KEY}")
+    with httpx.Client() as client:
+        error = error_of(lambda _: client.send(request).raise_for_status(), "")
+    copy = judge({"busy": error})[1]["busy"]
+    assert [one.url.params["key"] for one in (request, error.request, copy.request)] == [KEY, "***", "***"]
 
 
 def test_the_unread_body_of_urllib_is_only_in_the_original(provider: Provider) -> None:

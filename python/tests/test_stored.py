@@ -235,8 +235,38 @@ def test_a_subclass_keeps_its_attributes_and_becomes_its_content_once_it_is_remo
         assert (plain, type(plain)) == ("a!", str)
 
 
-def test_a_live_object_outside_the_fields_is_left_out() -> None:
-    assert copy_of(Session.of(threading.Lock()))._held is None
+class Client(pydantic.BaseModel):
+    _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
+    _connection: object = None
+
+    def connection(self) -> object:
+        if self._connection is None:
+            self._connection = io.StringIO()
+        return self._connection
+
+
+@dataclasses.dataclass
+class Draft:
+    listener = None
+
+
+def test_a_live_object_outside_the_fields_is_not_mistaken_for_its_default() -> None:
+    draft: Any = Draft()
+    draft.listener = print
+    copies = copy_of(copy_of((Session.of(threading.Lock()), Session.of({"a": 1, "b": print}), draft)))
+    parts: list[Any] = [copies[0]._held, copies[1]._held, copies[2].listener]
+    for part in parts:
+        assert part is not None
+        for use in (str, len, lambda one: one(), lambda one: one.get("a")):
+            with pytest.raises(MeshError, match=r"ERR_UNREPRESENTABLE: (Session._held|Draft.listener) of a step's"):
+                use(part)
+
+
+def test_a_class_that_makes_its_live_objects_gets_new_ones() -> None:
+    client = Client()
+    client.connection()
+    copy = copy_of(client)
+    assert (copy._lock.locked(), type(copy.connection())) == (False, io.StringIO)
 
 
 def test_a_class_in_a_function_is_that_of_the_running_call() -> None:

@@ -1,5 +1,6 @@
 """A step's exception is classified by a node's rules, and comes back as the same kind of exception."""
 
+import array
 import asyncio
 import base64
 import builtins
@@ -244,6 +245,44 @@ def test_a_description_has_no_credentials() -> None:
                 use(part)
 
 
+def test_a_credential_within_a_text_is_masked_in_every_attempt() -> None:
+    url, hidden = "https://ada:hunter2@example.com/a", "https://***@example.com/a"
+    command, settings = ["git", "clone", url], {"urls": {url: (url.encode(), noise(200) + url)}}
+    error: Any = subprocess.CalledProcessError(1, command, f"cannot read {url}".encode())
+    error.settings, error.login, error.path = settings, Login(url, ""), Login(url.encode(), "")  # type: ignore[arg-type]
+    described = describe(error)
+    assert "hunter2" not in readable(described) and base64.b64encode(url.encode()).decode() not in readable(described)
+    copy: Any = restore(described)
+    for one in (error, copy):
+        assert (one.cmd[2], one.stdout, str(one)) == (hidden, f"cannot read {hidden}".encode(), str(error))
+        assert one.settings == {"urls": {hidden: (hidden.encode(), noise(200) + hidden)}}
+    assert (type(error), command[2], [*settings["urls"]], error.login.user) == (type(copy), url, [url], url)
+    for part in (copy.login.user, copy.path.user):
+        with pytest.raises(MeshError, match=r"ERR_UNREPRESENTABLE: .* is a secret"):
+            str(part)
+
+
+class Rejected(Exception):
+    token = ""
+
+    def __str__(self) -> str:
+        return f"Bearer {self.token}"
+
+
+def test_a_text_that_is_computed_from_a_credential_is_masked_in_every_attempt() -> None:
+    error = Rejected()
+    error.token = "hunter2-hunter2"
+    assert (str(replayed(error)), str(error), error.token) == ("Bearer ***", "Bearer ***", "hunter2-hunter2")
+
+
+def test_the_text_and_truth_of_a_missing_part_are_not_made_up() -> None:
+    error = Busy(status_code=400, url=pydantic.AnyUrl("https://example.com"), rows=array.array("b"))
+    copy, missing = replayed(replayed(error)), replayed(caught(lambda: error.other))  # type: ignore[attr-defined]
+    for use in (lambda: f"{copy.url}", lambda: bool(copy.rows), lambda: missing.obj.status_code):
+        with pytest.raises(MeshError, match="ERR_UNREPRESENTABLE"):
+            use()
+
+
 def noise(length: int) -> str:
     return random.Random(length).randbytes(length // 2).hex()
 
@@ -325,13 +364,15 @@ def test_a_handler_catches_the_same_error_after_a_resume(pool: Pool) -> None:
     seen = []
 
     def fail() -> None:
-        raise subprocess.CalledProcessError(1, "test", noise(14_000), noise(200_000))
+        raise subprocess.CalledProcessError(
+            1, ["curl", "https://a:b@c"], f"https://a:b@c {noise(14_000)}", noise(200_000)
+        )
 
     def run(_: None, job: Job) -> None:
         try:
             job.step("test", fail)
         except subprocess.CalledProcessError as error:
-            seen.append((type(error), str(error), error.args, error.stdout, error.stderr))
+            seen.append((type(error), str(error), repr(error.args), error.stdout, error.stderr))
         job.wait_for("go")
 
     pool.start(run)
