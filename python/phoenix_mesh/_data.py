@@ -14,7 +14,7 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
 from . import _models, _read_back
@@ -23,6 +23,8 @@ from ._annotations import is_model as is_model
 from ._codecs import BY_CLASS, codec_for
 from ._models import SURROGATE
 from .errors import MeshError, path_to, unrepresentable
+
+T = TypeVar("T")
 
 MAX_SAFE_INTEGER = 2**53 - 1
 
@@ -199,15 +201,21 @@ def _typed(data: Any, annotation: Any, path: str) -> Any:
     return value
 
 
+def _cached(function: abc.Callable[[Any], T]) -> abc.Callable[[Any], T]:
+    """For a function of an annotation, which may not be hashable."""
+    cached = functools.lru_cache(maxsize=256)(function)
+
+    def call(annotation: Any) -> T:
+        try:
+            return cached(annotation)
+        except TypeError:
+            return function(annotation)
+
+    return call
+
+
+@_cached
 def _has_late_fields(annotation: Any) -> bool:
-    try:
-        return _finds_late_fields(annotation)
-    except TypeError:
-        return _finds_late_fields.__wrapped__(annotation)
-
-
-@functools.lru_cache(maxsize=256)
-def _finds_late_fields(annotation: Any) -> bool:
     return any(map(_late_fields, types_in(annotation, enters_models=True)))
 
 
@@ -246,15 +254,10 @@ def _set_late_fields_within(value: Any, data: Any, path: str) -> None:
 
 def has_codec(annotation: Any) -> bool:
     """Whether a type in the annotation has a codec. Within a model, only Pydantic's rules apply."""
-    if not BY_CLASS:
-        return False
-    try:
-        return any(map(codec_for, _types_in(annotation)))
-    except TypeError:
-        return any(map(codec_for, _types_in.__wrapped__(annotation)))
+    return bool(BY_CLASS) and any(map(codec_for, _types_in(annotation)))
 
 
-@functools.lru_cache(maxsize=256)
+@_cached
 def _types_in(annotation: Any) -> list[Any]:
     return types_in(annotation, enters_models=False)
 
@@ -357,13 +360,9 @@ def _build_scalar(data: Any, kind: Any, path: str) -> Any:
     is_number = type(data) in (int, float)
     if type(data) is kind:
         return data
-    if issubclass(kind, Enum) or (is_number and (kind is float or (kind is int and data.is_integer()))):
-        return _construct(lambda: kind(data), kind, path)
-    if (
-        kind is not bool
-        and type(data) in (str, int, float)
-        and issubclass(kind, (type(data), float) if is_number else str)
-    ):
+    bases: Any = {str: str, int: (int, float), float: float}.get(type(data), ())
+    is_whole = kind is int and is_number and data.is_integer()
+    if issubclass(kind, Enum) or is_whole or (issubclass(kind, bases) and kind is not bool):
         return _construct(lambda: kind(data), kind, path)
     if kind in (datetime, date, time) and isinstance(data, str):
         # Python 3.10 reads neither "Z" nor a fraction of other than 3 or 6 digits.

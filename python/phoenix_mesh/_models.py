@@ -273,8 +273,11 @@ def written_members(value: Any, plain: Any) -> dict[Any, Any]:
         # A dataclass outside a model is written with the names of its fields.
         keys = ((name, key if key in plain else name) for name, key in written_keys(value).items())
         return {name: plain[key] for name, key in keys if key in plain}
-    if isinstance(value, abc.Mapping) and isinstance(plain, dict) and len(value) == len(plain):
-        return dict(zip(value, plain.values(), strict=True))
+    if isinstance(value, abc.Mapping) and isinstance(plain, dict):
+        # A TypedDict has the order of its class. Keys that are not text keep their order.
+        if value.keys() <= plain.keys():
+            return plain
+        return dict(zip(value, plain.values(), strict=True)) if len(value) == len(plain) else {}
     is_list = isinstance(value, COLLECTIONS) and isinstance(plain, list) and len(value) == len(plain)
     return dict(enumerate(plain)) if is_list else {}
 

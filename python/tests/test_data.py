@@ -7,7 +7,7 @@ import sys
 import threading
 import uuid
 from collections import OrderedDict, deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Annotated, Any, Literal, NamedTuple, Optional, TypedDict
@@ -15,8 +15,11 @@ from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
+import typing_extensions
+from cluster import Proxy
+from workers import Pool
 
-from phoenix_mesh import MeshError
+from phoenix_mesh import Job, Mesh, MeshError
 from phoenix_mesh._data import from_plain, to_plain
 
 
@@ -322,6 +325,48 @@ def test_a_field_that_the_constructor_does_not_take_is_carried() -> None:
     assert from_plain({"prices": [1]}, Cart) == Cart([1])
     with pytest.raises(MeshError, match=r"ERR_VALIDATION: data\.paid"):
         from_plain({"prices": [1], "paid": "never"}, Cart)
+
+
+def test_such_a_field_is_carried_within_a_model() -> None:
+    class Carts(typing_extensions.TypedDict):
+        open: Cart
+        closed: Cart
+
+    shop = pydantic.create_model("Shop", carts=(Carts, ...))(carts={"open": Cart([1]), "closed": Cart([1])})
+    vars(shop)["carts"]["closed"].paid = date(2030, 1, 2)
+    plain = to_plain(shop, "data")
+    assert from_plain({"carts": dict(reversed(plain["carts"].items()))}, type(shop)) == shop
+
+
+def test_every_way_to_a_handler_and_back_follows_the_rules(pool: Pool, proxy: Proxy) -> None:
+    secret, cart = Session().holding("tea"), Cart([1])
+    cart.paid = date(2030, 1, 2)
+    given = (cart, {2: -0.0, 1: 1.0}, {"b": 1, "__proto__": 2}, {(1, "a")})
+
+    def echo(data: tuple[Cart, dict[int, float], OrderedDict[str, int], set[tuple[int, str]]], job: Job) -> Any:
+        assert (data, list(data[2])) == (given, ["b", "__proto__"])
+        return data[0]
+
+    def run(_: None, job: Job) -> Cart:
+        return job.child("echo", pool.agent, given, type="echo", returns=Cart)
+
+    def parent(_: None, job: Job) -> Any:
+        return job.child("echo", pool.agent, secret, type="echo")
+
+    pool.start(run, echo=echo, parent=parent, leak=lambda _, job: secret)
+    with Mesh(proxy.url) as mesh:
+        handle = mesh.submit(pool.agent, None, type="run", max_retries=0)
+        assert handle.result(Cart, timeout=60) == mesh.request(pool.agent, given, type="echo", returns=Cart) == cart
+        calls: list[Callable[[], object]] = [
+            lambda: mesh.submit(pool.agent, secret, type="echo"),
+            lambda: mesh.request(pool.agent, secret, type="echo"),
+            lambda: handle.notify("more", secret),
+            lambda: mesh.submit(pool.agent, None, type="parent").result(timeout=60),
+            lambda: mesh.submit(pool.agent, None, type="leak").result(timeout=60),
+        ]
+        for call in calls:
+            with pytest.raises(MeshError, match=r"(data|result)\._token is private"):
+                call()
 
 
 class Cat(pydantic.BaseModel):

@@ -207,7 +207,7 @@ def assert_is_stored(reply: Any) -> Any:
     copy = decode(in_javascript("storeValue(value)", {"reply": encode(reply)})["reply"])
     assert (copy, type(copy), repr(copy)) == (reply, type(reply), repr(reply))
     assert (copy._request_id, copy.to_dict(warnings=False)) == ("req-7", reply.to_dict(warnings=False))
-    assert to_plain(copy) == to_plain(reply)
+    assert to_plain(copy) == to_plain(reply, "result") == to_plain(reply, "data")
     return copy
 
 
