@@ -117,6 +117,8 @@ def _with_read_keys(data: Any, annotation: Any) -> Any:
         return data
     if is_union(annotation):
         fitting = [one for one in map(unwrapped, arguments) if _may_have_written(one, data)]
+        if len(fitting) > 1 and isinstance(data, dict):
+            fitting = [one for one in fitting if not is_object(one) or data.keys() == {*_keys_of(one).values()}]
         return _with_read_keys(data, fitting[0]) if len(fitting) == 1 else data
     if is_root(kind):
         return _with_read_keys(data, kind.model_fields["root"].annotation)

@@ -58,7 +58,7 @@ LEAVES: dict[Any, tuple[list[Any], list[Any]]] = {
 class Generator:
     def __init__(self, seed: int, has_pydantic: bool, is_input: bool) -> None:
         self.random = random.Random(seed)
-        self.may_be_refused = False
+        self.may_be_refused = self.has_union = False
         self._has_pydantic, self._is_input = has_pydantic, is_input
         self._prefix, self._classes = f"Made{seed}_{has_pydantic:d}{is_input:d}", 0
 
@@ -108,6 +108,7 @@ class Generator:
         if not (self._is_input and self._risks(0.1)):
             return self.shape(depth)
         (first, make), (second, make_second) = (self.random.choice([self.record, self.shape])(0) for _ in range(2))
+        self.has_union = True
         return first | second, lambda: self.random.choice([make, make_second])()
 
     def record(self, depth: int) -> Shape:
@@ -153,14 +154,18 @@ def test_data_and_results(path: str, has_pydantic: bool, monkeypatch: pytest.Mon
         annotation, make = generator.shape(3)
         value = make()
         try:
-            plain[str(seed)], sent[str(seed)] = to_plain(value, path), (annotation, value)
+            plain[str(seed)], sent[str(seed)] = to_plain(value, path), (annotation, value, generator)
         except MeshError as error:
             assert generator.may_be_refused, (seed, value, error)
             assert error.code == "ERR_UNREPRESENTABLE" and f" {path}" in error.message
     assert len(sent) > len(SEEDS) * 0.7
     for name, data in in_javascript("storeValue(value)", plain).items():
-        annotation, value = sent[name]
-        assert from_plain(data, annotation, path) == value, (name, annotation, json.dumps(data))
+        annotation, value, generator = sent[name]
+        try:
+            assert from_plain(data, annotation, path) == value, (name, annotation, json.dumps(data))
+        except MeshError as error:
+            # The receiver cannot tell which of two classes has written its keys under other names.
+            assert generator.has_union and error.message.startswith(path) and "Field required" in error.message, name
 
 
 def test_values_of_steps() -> None:
