@@ -290,7 +290,7 @@ class Channel:
             flags += b',"cursor":"%s"' % self._cursor.encode()
         commands = b",".join([command.json for command in self._commands[first:]])
         request = b'{"first":%d%s,"commands":[%s]}' % (first, flags, commands)
-        self._socket.send(b'{"op":"commands","job":%d,"request":%s}' % (self._number, request))
+        self._socket.send(b'{"op":"commands","job":%d,"request":%s}' % (self._number, request), self._number)
 
     def _check(self) -> None:
         is_unchanged = not (self._is_reacting or self._has_news) and self._listener.state().get("busy")
@@ -302,7 +302,7 @@ class Channel:
         """Returns once the stream's reader has room for the part, or the attempt is over."""
         member = data_member(plain) or b',"data":null'
         if self._is_attached and self._socket is not None and len(member) <= SLICE_BYTES:
-            self._socket.send(b'{"op":"part","job":%d,"index":%d%s}' % (self._number, index, member))
+            self._socket.send(b'{"op":"part","job":%d,"index":%d%s}' % (self._number, index, member), self._number)
             self._part_reply = self._loop.create_future()
             if (await self._part_reply)["kind"] in ("accepted", "end"):
                 return

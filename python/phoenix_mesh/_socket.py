@@ -1,6 +1,7 @@
 """One connection of a worker's channel: a WebSocket that carries its pulls and all its attempts, in batches."""
 
 import asyncio
+import contextlib
 import contextvars
 import itertools
 import json
@@ -8,7 +9,7 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
-from ._uploads import SLICE_BYTES
+from ._outbox import Outbox
 
 if TYPE_CHECKING:
     from websockets.asyncio.client import ClientConnection
@@ -44,7 +45,7 @@ class Socket:
         """Done once no more jobs arrive."""
         self._connection = connection
         # Unlike send(), it needs no task. Each attempt bounds its own unacknowledged data.
-        self._write = broadcast
+        self._broadcast = broadcast
         self._lease = lease
         self._free = free
         self._loop = asyncio.get_running_loop()
@@ -54,12 +55,11 @@ class Socket:
         self._own_numbers = itertools.count(-1, -1)
         self._received_jobs = 0
         self._wanted_jobs = 0
-        self._outbox: list[bytes] = []
-        self._outbox_bytes = 0
+        self._outbox = Outbox(self._write, self._start_ping)
+        self._pinger: asyncio.Task[None] | None = None
         self._pushing: list[Carried] = []
         self._next_push = 0.0
         self._is_flush_due = False
-        self._written_at = 0.0
         self._silent_ticks = 0
         self._ticker = self._loop.call_later(0, self._tick, context=self._context)
 
@@ -84,6 +84,8 @@ class Socket:
             self._flush()
             self.is_open = False
             self._ticker.cancel()
+            if self._pinger is not None:
+                self._pinger.cancel()
             self._note_left()
             for attempt in self._attempts.values():
                 attempt.receive({"kind": "lost"})
@@ -100,18 +102,15 @@ class Socket:
         """Returns the attempt's number. The gateway answers "attached" or "detached"."""
         number = next(self._own_numbers)
         self.carry(attempt, number)
-        self.send(json.dumps({"op": "attach", "job": number, "id": id}).encode())
+        self.send(json.dumps({"op": "attach", "job": number, "id": id}).encode(), number)
         return number
 
     def detach(self, number: int) -> None:
         if self._attempts.pop(number, None) is not None:
-            self.send(b'{"op":"detach","job":%d}' % number)
+            self.send(b'{"op":"detach","job":%d}' % number, number)
 
-    def send(self, item: bytes) -> None:
-        if self._outbox_bytes + len(item) > SLICE_BYTES:
-            self._write_outbox()
-        self._outbox.append(item)
-        self._outbox_bytes += len(item)
+    def send(self, item: bytes, number: int | None = None) -> None:
+        self._outbox.add(item, number)
         self.flush_soon()
 
     def push_soon(self, attempt: Carried) -> None:
@@ -143,14 +142,23 @@ class Socket:
         self._is_flush_due = False
         if (wanted := self._received_jobs + self._free()) != self._wanted_jobs:
             self._wanted_jobs = wanted
-            self._outbox.append(b'{"op":"pull","until":%d}' % wanted)
-        self._write_outbox()
+            self._outbox.add(b'{"op":"pull","until":%d}' % wanted, None)
+        self._outbox.write()
 
-    def _write_outbox(self, even_if_empty: bool = False) -> None:
-        if self.is_open and (self._outbox or even_if_empty):
-            self._write([self._connection], b"[%s]" % b",".join(self._outbox))
-            self._written_at = time.monotonic()
-        self._outbox, self._outbox_bytes = [], 0
+    def _write(self, message: bytes) -> None:
+        if self.is_open:
+            self._broadcast([self._connection], message)
+
+    def _start_ping(self) -> None:
+        if self.is_open:
+            self._pinger = self._context.copy().run(self._loop.create_task, self._ping())
+
+    async def _ping(self) -> None:
+        from websockets.exceptions import ConnectionClosed
+
+        with contextlib.suppress(ConnectionClosed):
+            await (await self._connection.ping())
+            self._outbox.on_pong()
 
     def _tick(self) -> None:
         """Counts ticks and not time, because a handler may have blocked the event loop."""
@@ -158,6 +166,6 @@ class Socket:
         self._silent_ticks += 1
         if self._silent_ticks * interval > max(self._lease / 3, 3 * interval, 1):
             return self._connection.transport.abort()
-        if time.monotonic() - self._written_at >= interval / 2:
-            self._write_outbox(even_if_empty=True)
+        if time.monotonic() - self._outbox.written_at >= interval / 2:
+            self._outbox.write(even_if_empty=True)
         self._ticker = self._loop.call_later(interval, self._tick, context=self._context)

@@ -6,10 +6,11 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import httpx
 import pytest
-from cluster import Cluster
+from cluster import Cluster, until
 from workers import Pool
 
 from phoenix_mesh import AsyncJob, AsyncMesh, Mesh, MeshTimeout, _agent_calls, _call
@@ -80,3 +81,35 @@ def test_a_job_and_its_result_travel_once(cluster: Cluster, link: SlowLink, agen
             assert mesh.submit(agent, LARGE, type="run").result(timeout=30) == LARGE
     assert attempts == [1]
     assert sum(link.uploaded) < 1.2 * len(LARGE)
+
+
+@pytest.mark.parametrize("direction", ["data", "result"])
+def test_a_step_overtakes_the_large_values_of_other_jobs(
+    cluster: Cluster, link: SlowLink, agent: str, direction: str
+) -> None:
+    count, value = 60, "x" * 50_000
+    is_running, has_backlog = threading.Event(), threading.Event()
+    started: list[str] = []
+
+    async def large(_: str | None, job: AsyncJob) -> str | None:
+        started.append(job.id)
+        return value if direction == "result" else None
+
+    async def small(_: None, job: AsyncJob) -> float:
+        is_running.set()
+        await asyncio.to_thread(has_backlog.wait)
+        await job.step("quick", lambda: None)
+        return len(started) if direction == "data" else sum(link.uploaded) / len(value)
+
+    with httpx.Client(base_url=link.url) as http, contextlib.closing(Pool(agent, http)) as pool:
+        pool.start(small, large=large, concurrency=count + 1)
+        with Mesh(cluster.urls[0]) as mesh, ThreadPoolExecutor(count) as threads:
+            job = mesh.submit(agent, None, type="run")
+            until("the small job", is_running.is_set)
+            data = value if direction == "data" else None
+            others = list(threads.map(lambda _: mesh.submit(agent, data, type="large"), range(count)))
+            until("a backlog", lambda: len(started) >= (5 if direction == "data" else count))
+            has_backlog.set()
+            assert job.result() < count - 1
+            assert [other.result() for other in others] == [value if direction == "result" else None] * count
+    assert len(started) == count

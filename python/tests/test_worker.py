@@ -271,7 +271,8 @@ def test_steps_keep_their_values_when_a_retry_renumbers_them(pool: Pool, extra: 
             has_failed.set()
             return await task
 
-        error, *values = await asyncio.gather(failing(), shifting(), steady(), return_exceptions=True)
+        outcomes: Any = await asyncio.gather(failing(), shifting(), steady(), return_exceptions=True)
+        error, *values = outcomes
         if error is not None:
             raise error
         seen.append(values)

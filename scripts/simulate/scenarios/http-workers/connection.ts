@@ -38,6 +38,7 @@ export class Connection {
       bufferedAmount: 0,
       on: (event, listener) => this.#events.on(event, listener),
       send: (message) => this.#travel('down', () => this.onItems(JSON.parse(message))),
+      ping: () => this.#travel('down', () => this.#travel('up', () => this.#emit('pong'))),
       close: () => this.#travel('down', () => this.cut()),
       terminate: () => this.#emit('close')
     }

@@ -16,8 +16,8 @@ const MAX_QUEUED_LOOKUPS = 65_536
 
 export interface CarriedAttemptsHost {
   readonly liveness: Liveness
-  /** Takes an item as JSON. */
-  send(item: string): void
+  /** Takes an item as JSON, and the number of its attempt. */
+  send(item: string, job: number): void
   /** Whether an item of this length may be sent now. */
   fits(length: number): boolean
   /** Calls `flush()` at the end of this event loop iteration. */
@@ -193,7 +193,7 @@ export class CarriedAttempts {
     if (!this.#host.fits(answer.length)) return void this.#refuse(attempt)
     attempt.held = undefined
     attempt.unacknowledged = { commands: 0, bytes: 0 }
-    this.#host.send(`{"kind":"answer","job":${job},${answer.slice(1)}`)
+    this.#host.send(`{"kind":"answer","job":${job},${answer.slice(1)}`, job)
   }
 
   /** While the voters are behind, the worker gets no acknowledgement, which slows its handler. */
@@ -227,7 +227,7 @@ export class CarriedAttempts {
     if (this.#attempts.get(attempt.job) !== attempt) return
     this.detach(attempt.job)
     if (undo.length === 0) this.#tell('end', attempt.job)
-    else this.#host.send(toPlainText({ kind: 'end', job: attempt.job, undo }))
+    else this.#host.send(toPlainText({ kind: 'end', job: attempt.job, undo }), attempt.job)
   }
 
   #refuse(attempt: CarriedAttempt): void {
@@ -237,7 +237,7 @@ export class CarriedAttempts {
   }
 
   #tell(kind: 'attached' | 'detached' | 'accepted' | 'end', job: number): void {
-    this.#host.send(`{"kind":"${kind}","job":${job}}`)
+    this.#host.send(`{"kind":"${kind}","job":${job}}`, job)
   }
 
   #lookUp(lookup: () => Promise<void>): void {

@@ -13,6 +13,7 @@ import { problemOf } from '../../../../protocols/http2/problem.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Assignment, Liveness } from './assignment.ts'
 import { CarriedAttempts, type CarriedAttemptsHost } from './carried-attempts.ts'
+import { ChannelOutbox, type ItemSink, SHORT_ITEM_BYTES } from './channel-outbox.ts'
 import { MAX_RUNNING, type Pull, type WorkerPool } from './worker-pool.ts'
 
 const HELLO_MS = 10_000
@@ -25,15 +26,13 @@ const CLOSE_MS = 500
 /** Above this much unsent data, only short items are sent. A worker that reads nothing is dropped at the maximum. */
 const BACKLOG_BYTES = 4 * 2 ** 20
 const MAX_BACKLOG_BYTES = 32 * 2 ** 20
-const SHORT_ITEM_BYTES = 1_024
 /** The close code "going away" of RFC 6455. */
 const GOING_AWAY = 1001
 
 /** The part of a WebSocket that a channel uses. */
-export interface MessageSocket {
+export interface MessageSocket extends ItemSink {
   readonly bufferedAmount: number
-  on(event: 'message' | 'error' | 'close', listener: (message: Buffer) => void): unknown
-  send(message: string): void
+  on(event: 'message' | 'pong' | 'error' | 'close', listener: (message: Buffer) => void): unknown
   close(code: number): void
   terminate(): void
 }
@@ -58,6 +57,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
   readonly liveness: Liveness
   readonly #socket: MessageSocket
   readonly #host: WorkerSocketHost
+  readonly #outbox: ChannelOutbox
   readonly #attempts = new CarriedAttempts(this)
   readonly #pulls = new Set<Pull>()
   #hello: Hello | undefined
@@ -70,19 +70,21 @@ export class WorkerSocket implements CarriedAttemptsHost {
   #isSilent = false
   #isLeaving = false
   #isClosed = false
-  #outbox: string[] = []
-  #outboxLength = 0
-  #hasSent = false
   #isFlushDue = false
   #timer: Timer
 
   constructor(socket: MessageSocket, host: WorkerSocketHost) {
     this.#socket = socket
     this.#host = host
+    this.#outbox = new ChannelOutbox(socket, host.clock)
     this.#heardAt = this.#openedAt = host.clock.monotonic()
     this.liveness = { at: this.#heardAt }
     this.#timer = host.clock.after(HELLO_MS, () => this.close(new MeshError('ERR_USAGE', 'The worker sent no hello.')))
     socket.on('message', (message: Buffer) => this.#receive(message))
+    socket.on('pong', () => {
+      this.#outbox.onPong()
+      this.#outbox.write()
+    })
     socket.on('error', () => this.close())
     socket.on('close', () => {
       this.close()
@@ -93,8 +95,9 @@ export class WorkerSocket implements CarriedAttemptsHost {
   /** The worker then connects again, unless it was leaving. An `error` is sent to it first. */
   close(error?: unknown): void {
     if (this.#isClosed) return
+    this.#outbox.dropWaiting()
     if (error !== undefined) this.send(JSON.stringify({ kind: 'error', problem: problemOf(error) }))
-    this.#write()
+    this.#outbox.write()
     this.#isClosed = true
     this.#timer.cancel()
     this.#adjustPulls()
@@ -106,16 +109,18 @@ export class WorkerSocket implements CarriedAttemptsHost {
     this.#socket.close(GOING_AWAY)
   }
 
-  send(item: string): void {
+  send(item: string, job?: number): void {
     if (this.#isClosed) return
-    if (this.#outboxLength + item.length > MAX_ITEM_BYTES) this.#write()
-    this.#outbox.push(item)
-    this.#outboxLength += item.length
+    this.#outbox.add(item, job)
     this.flushSoon()
   }
 
   fits(length: number): boolean {
-    return length <= (this.#socket.bufferedAmount > BACKLOG_BYTES ? SHORT_ITEM_BYTES : MAX_ITEM_BYTES)
+    return length <= (this.#backlog > BACKLOG_BYTES ? SHORT_ITEM_BYTES : MAX_ITEM_BYTES)
+  }
+
+  get #backlog(): number {
+    return this.#socket.bufferedAmount + this.#outbox.waitingLength
   }
 
   readonly flushSoon = (): void => {
@@ -124,21 +129,13 @@ export class WorkerSocket implements CarriedAttemptsHost {
     this.#host.clock.endOfIteration(() => {
       this.#attempts.flush()
       this.#isFlushDue = false
-      this.#write()
-      if (this.#socket.bufferedAmount > MAX_BACKLOG_BYTES) this.close()
+      this.#outbox.write()
+      if (this.#backlog > MAX_BACKLOG_BYTES) this.close()
     })
   }
 
   locate(id: string, follows: boolean): Promise<Assignment | 'elsewhere' | 'over'> {
     return this.#host.locate(id, follows ? async () => this.#openPool().instance() : undefined)
-  }
-
-  #write(): void {
-    if (this.#outbox.length === 0) return
-    this.#socket.send(`[${this.#outbox.join()}]`)
-    this.#outbox = []
-    this.#outboxLength = 0
-    this.#hasSent = true
   }
 
   #receive(message: Buffer): void {
@@ -228,13 +225,13 @@ export class WorkerSocket implements CarriedAttemptsHost {
         const job = ++this.#sentJobs
         const isSmall = this.fits(description.length)
         this.#pulls.delete(pull)
-        assignment.awaitConfirmation(description.length)
+        assignment.awaitConfirmation(description.length + this.#backlog)
         if (isSmall) this.#attempts.add(job, id, assignment)
         else {
           assignment.description = description
           this.#attempts.offer(assignment)
         }
-        this.send(`{"kind":"job","job":${job},${isSmall ? `"pulled":${description}` : `"id":"${id}"`}}`)
+        this.send(`{"kind":"job","job":${job},${isSmall ? `"pulled":${description}` : `"id":"${id}"`}}`, job)
       }
     }
     this.#pulls.add(pull)
@@ -262,7 +259,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
     this.#attempts.forgetConfirmedOffers()
     // A takeover needs an instance, even for a worker that is leaving.
     if (this.#isLeaving && !this.#attempts.isAttaching) this.#pool?.retire()
-    if (!this.#hasSent) this.#socket.send('[]')
-    this.#hasSent = false
+    if (!this.#outbox.hasSent) this.#socket.send('[]')
+    this.#outbox.hasSent = false
   }
 }
