@@ -128,3 +128,10 @@ def types_in(annotation: Any, enters_models: bool) -> list[Any]:
                     parts.append(member_type(kind, name))
         found += [one for one in parts if one not in found]
     return found
+
+
+def late_fields(kind: Any) -> list[str]:
+    """The fields of a dataclass that its constructor does not take."""
+    if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
+        return []
+    return [one.name for one in dataclasses.fields(kind) if False in (one.init, getattr(one.default, "init", True))]

@@ -1,7 +1,6 @@
 """Converts the data that other languages read: a job's data, result and progress, and notifications."""
 
 import contextlib
-import dataclasses
 import functools
 import inspect
 import json
@@ -18,7 +17,7 @@ from typing import Any, TypeVar
 from uuid import UUID
 
 from . import _models, _read_back
-from ._annotations import is_any, is_record, is_union, member_type, members_of, types_in, unwrapped
+from ._annotations import is_any, is_record, is_union, late_fields, member_type, members_of, types_in, unwrapped
 from ._annotations import is_model as is_model
 from ._codecs import BY_CLASS, codec_for
 from ._models import SURROGATE
@@ -196,7 +195,7 @@ def _typed(data: Any, annotation: Any, path: str) -> Any:
     if has_codec(annotation) or _models.adapter_for(annotation) is None:
         return _build(data, annotation, path)
     value = _models.validate(data, annotation, path)
-    if _has_late_fields(annotation):
+    if _has_late_fields(annotation) and _takes_late_fields(path):
         _set_late_fields_within(value, data, path)
     return value
 
@@ -216,20 +215,18 @@ def _cached(function: abc.Callable[[Any], T]) -> abc.Callable[[Any], T]:
 
 @_cached
 def _has_late_fields(annotation: Any) -> bool:
-    return any(map(_late_fields, types_in(annotation, enters_models=True)))
+    return any(map(late_fields, types_in(annotation, enters_models=True)))
 
 
-def _late_fields(kind: Any) -> list[str]:
-    """The fields of a dataclass that its constructor does not take."""
-    if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
-        return []
-    return [one.name for one in dataclasses.fields(kind) if False in (one.init, getattr(one.default, "init", True))]
+def _takes_late_fields(path: str) -> bool:
+    """A sender must not set what the constructor of a handler's data derives or protects, such as a price."""
+    return not path.startswith("data")
 
 
 def _set_late_fields(value: Any, members: dict[str, Any], path: str) -> None:
     """A value that the constructor has derived stays if it has the same JSON, which may not tell its type."""
     kind: type = type(value)
-    for name in _late_fields(kind):
+    for name in late_fields(kind):
         with contextlib.suppress(MeshError, AttributeError):
             if name not in members or _plain(getattr(value, name), path, (), None) == members[name]:
                 continue
@@ -242,7 +239,7 @@ def _set_late_fields(value: Any, members: dict[str, Any], path: str) -> None:
 def _set_late_fields_within(value: Any, data: Any, path: str) -> None:
     """Pydantic ignores a field with `init=False`."""
     written, members = _models.written_members(value, data), dict(_models.members_in(value))
-    late = _late_fields(type(value))
+    late = late_fields(type(value))
     pairs = [(key, one, written[key]) for key, one in members.items() if key in written and key not in late]
     # A validator may have sorted a list, and this is then the JSON of another item.
     if not late or all(one == its for _, one, its in pairs if type(one) is type(its) and is_json_scalar(its)):
@@ -345,7 +342,8 @@ def _build_record(data: Any, kind: Any, path: str) -> Any:
             raise MeshError("ERR_VALIDATION", f"{path_to(path, name)} is missing.")
     members = {key: _build_member(data[key], kind, key, path) for key in names if key in data}
     value = _construct(lambda: kind(**members), kind, path)
-    _set_late_fields(value, data, path)
+    if _takes_late_fields(path):
+        _set_late_fields(value, data, path)
     return value
 
 

@@ -12,7 +12,7 @@ from collections import abc
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from ._annotations import is_model, is_union, member_type, types_in, unwrapped
+from ._annotations import is_model, is_union, late_fields, member_type, types_in, unwrapped
 from ._attributes import is_cache, is_live, is_reply
 from ._codecs import codec_for
 from ._models import COLLECTIONS, SCALARS, is_empty, is_object, is_root, members_in, written_keys
@@ -83,7 +83,10 @@ class _Checker:
         for name, one in _compared_members(value).items():
             place = path if is_root(kind) else path_to(path, name)
             its = copies.get(name, _MISSING)
-            if name in keys:
+            if self._is_input and name in late_fields(kind):
+                if copy is not _MISSING and not _is_same(one, its):
+                    yield _Change(place, its, f"has init=False, {effect}. Let the constructor take it. {_AS_JSON}")
+            elif name in keys:
                 yield from self._in_member(one, its, place, (kind, name), (*parents, id(value)))
             elif self._is_input and copy is not _MISSING and not _is_same(one, its):
                 is_set = name in getattr(value, "model_fields_set", ())

@@ -318,13 +318,16 @@ class Cart:
 
 
 @pytest.mark.usefixtures("either_way")
-def test_a_field_that_the_constructor_does_not_take_is_carried() -> None:
+def test_only_a_result_carries_a_field_that_the_constructor_does_not_take() -> None:
     cart = Cart([2, 1])
     cart.paid = date(2030, 1, 2)
-    assert from_plain(to_plain({"a": [cart]}, "data"), dict[str, list[Cart]]) == {"a": [cart]}
-    assert from_plain({"prices": [1]}, Cart) == Cart([1])
-    with pytest.raises(MeshError, match=r"ERR_VALIDATION: data\.paid"):
-        from_plain({"prices": [1], "paid": "never"}, Cart)
+    assert from_plain(to_plain({"a": [cart]}, "result"), dict[str, list[Cart]], "result") == {"a": [cart]}
+    with pytest.raises(MeshError, match=r"ERR_VALIDATION: result\.paid"):
+        from_plain({"prices": [1], "paid": "never"}, Cart, "result")
+    with pytest.raises(MeshError, match=r"data\.a\[0\]\.paid has init=False"):
+        to_plain({"a": [cart]}, "data")
+    assert from_plain(to_plain(Cart([1]), "data"), Cart) == Cart([1])
+    assert from_plain({"prices": [1], "paid": "2030-01-02", "bounds": [0, 0]}, Cart) == Cart([1])
 
 
 def test_such_a_field_is_carried_within_a_model() -> None:
@@ -334,18 +337,20 @@ def test_such_a_field_is_carried_within_a_model() -> None:
 
     shop = pydantic.create_model("Shop", carts=(Carts, ...))(carts={"open": Cart([1]), "closed": Cart([1])})
     vars(shop)["carts"]["closed"].paid = date(2030, 1, 2)
-    plain = to_plain(shop, "data")
-    assert from_plain({"carts": dict(reversed(plain["carts"].items()))}, type(shop)) == shop
+    plain = to_plain(shop, "result")
+    assert from_plain({"carts": dict(reversed(plain["carts"].items()))}, type(shop), "result") == shop
+    with pytest.raises(MeshError, match=r"closed\.paid has init=False"):
+        to_plain(shop, "data")
 
 
 def test_every_way_to_a_handler_and_back_follows_the_rules(pool: Pool, proxy: Proxy) -> None:
     secret, cart = Session().holding("tea"), Cart([1])
     cart.paid = date(2030, 1, 2)
-    given = (cart, {2: -0.0, 1: 1.0}, {"b": 1, "__proto__": 2}, {(1, "a")})
+    given = (Cart([1]), {2: -0.0, 1: 1.0}, {"b": 1, "__proto__": 2}, {(1, "a")})
 
     def echo(data: tuple[Cart, dict[int, float], OrderedDict[str, int], set[tuple[int, str]]], job: Job) -> Any:
         assert (data, list(data[2])) == (given, ["b", "__proto__"])
-        return data[0]
+        return cart
 
     def run(_: None, job: Job) -> Cart:
         return job.child("echo", pool.agent, given, type="echo", returns=Cart)

@@ -134,10 +134,10 @@ class Generator:
         def make() -> Any:
             values = {key: make_one() for key, (_, make_one) in fields.items()}
             value = kind.model_construct(**values) if is_model else kind(**values)
-            if not is_model:
-                object.__setattr__(value, "late", make_hidden())
-            elif self._risks(0.1):
+            if is_model and self._risks(0.1):
                 value._hidden = make_hidden()
+            elif not is_model and (not self._is_input or self._risks(0.1)):
+                object.__setattr__(value, "late", make_hidden())
             return value
 
         return kind, make
