@@ -33,22 +33,22 @@ _DURATIONS = frozenset(
 )
 
 
-class MessageOptions(TypedDict, total=False):
+class _WorkOptions(TypedDict, total=False):
     type: str | None
     """Selects the handler."""
-    subject: str | None
     priority: Literal["low", "normal", "high", "critical"] | None
     ttl: Duration | None
     """For how long the work may still be started."""
 
 
-class ChildOptions(MessageOptions, total=False):
+class MessageOptions(_WorkOptions, total=False):
+    subject: str | None
+
+
+class JobOptions(_WorkOptions, total=False):
     key: str | None
     """Jobs with the same key run one at a time, in order."""
     delivery: Literal["at-least-once", "exactly-once"] | None
-    delay: Duration | None
-    at: datetime | None
-    """When to start. It needs a time zone."""
     max_retries: int | None
     retry_strategy: Literal["fixed", "linear", "exponential"] | None
     retry_delay: Duration | None
@@ -58,6 +58,13 @@ class ChildOptions(MessageOptions, total=False):
     tenant: str | None
     budget: Mapping[str, float] | None
     """The most that the job and its descendants may use, such as {"tokens": 2_000_000}."""
+
+
+class ChildOptions(JobOptions, total=False):
+    subject: str | None
+    delay: Duration | None
+    at: datetime | None
+    """When to start. It needs a time zone."""
 
 
 class SubmitOptions(ChildOptions, total=False):

@@ -7,7 +7,7 @@ from typing import Any, Literal, Protocol, TypedDict, get_args
 from ._call import Call, Request, Session
 from ._data import to_plain
 from ._drivers import Emit, Operation
-from ._http import Duration, check_options, milliseconds, query_of, segment
+from ._http import Duration, JobOptions, check_options, milliseconds, query_of, segment
 from .errors import MeshError
 from .records import JobCounts, JobLimit, JobState, ScheduleRecord, build, camel_case, record_of
 
@@ -48,24 +48,12 @@ class _Recurrence(TypedDict):
     agent: str
 
 
-class ScheduleOptions(_Recurrence, total=False):
+class ScheduleOptions(_Recurrence, JobOptions, total=False):
     timezone: str | None
     """An IANA time zone. The default is UTC."""
     overlap: Literal["skip", "allow"] | None
     """Whether a tick submits its job while the previous one is unfinished. The default is "skip"."""
     data: object
-    type: str | None
-    key: str | None
-    priority: Literal["low", "normal", "high", "critical"] | None
-    ttl: Duration | None
-    delivery: Literal["at-least-once", "exactly-once"] | None
-    max_retries: int | None
-    retry_strategy: Literal["fixed", "linear", "exponential"] | None
-    retry_delay: Duration | None
-    max_retry_delay: Duration | None
-    retry_for: Duration | None
-    tenant: str | None
-    budget: Mapping[str, float] | None
     timeout: Duration | None
     """How long to wait for the schedule to be stored."""
 
