@@ -18,7 +18,7 @@ from typing import Any
 
 import httpx
 import pytest
-from cluster import PATIENCE_SECONDS, Cluster, Proxy, until
+from cluster import NODE, PATIENCE_SECONDS, ROOT, Cluster, Node, Proxy, until
 from workers import Pool
 
 from phoenix_mesh import AsyncJob, Mesh, MeshError, Worker, _dialer
@@ -431,3 +431,29 @@ def test_many_waiting_jobs_move_when_their_gateway_is_killed(pool: Pool, proxy: 
     pool.start(lambda data, job: data, agent=f"{pool.agent}-child")
     assert [pool.result(id) for id in ids] == [[number, 1] for number in range(100)]
     assert sorted(started) == list(range(100))
+
+
+def test_a_channel_and_its_routes_use_tls_with_a_private_authority(
+    cluster: Cluster, mesh: Mesh, agent: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    for args in ["create"], ["issue", "gateway", "127.0.0.1"]:
+        subprocess.run([NODE, ROOT / "src/cli/main.ts", "certificates", *args], cwd=tmp_path, check=True)
+    folder, token = tmp_path / "certificates", "sixteen-letters-or-more"
+    files = {"cert": str(folder / "gateway.crt"), "key": str(folder / "gateway.key")}
+    http2 = {"listen": "127.0.0.1:0", "tokens": {"ada": token}, "workers": {"ada": [agent]}, **files}
+    gateway = Node({"bootstrap": cluster.voter.addresses, "transports": {"http2": http2}})
+    try:
+        worker = Worker(agent, url=gateway.listening().url, token=token, verify=folder / "ca.crt")
+        worker.handler("echo")(lambda data, _: data)
+        thread = threading.Thread(target=worker.run)
+        thread.start()
+        try:
+            for data in "short", "x" * 200_000:
+                assert mesh.submit(agent, data, type="echo").result(timeout=PATIENCE_SECONDS) == data
+        finally:
+            worker.stop()
+            thread.join()
+    finally:
+        gateway.kill()
+    assert gateway.url.startswith("https://")
+    assert [one.message for one in caplog.records if one.levelno >= logging.WARNING] == []
