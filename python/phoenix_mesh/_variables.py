@@ -3,15 +3,17 @@
 import enum
 import inspect
 from collections.abc import Iterable
-from types import CodeType, FunctionType
+from types import CodeType, FrameType, FunctionType
 from typing import Any, NamedTuple
 
 from ._bytecode import cached_by_code, flow_of, inner_codes, is_comprehension, names_of
+from ._rounds import Rounds, rounds_of_function
 
 # The code around each known inner function, by id. Python keeps no such link.
 _outer: dict[int, CodeType] = {}
 _known: dict[int, CodeType] = {}
 _searched: dict[int, CodeType] = {}
+_handlers: dict[int, CodeType] = {}
 
 
 class Kind(enum.Enum):
@@ -36,28 +38,38 @@ class Owner(NamedTuple):
     code: CodeType
     creation: int
     """The offset at which it makes the closure, or the function around that."""
-    runs_ahead: bool
-    """Its loop begins the next round without awaiting anything."""
+    rounds: Rounds
+    is_outside: bool
+    """The variable belongs to the code around a handler, and so to no job."""
 
 
 def learn(code: CodeType) -> None:
-    """Makes the functions within this code known."""
+    """Makes a handler known."""
+    _handlers[id(code)] = code
+    _learn(code)
+
+
+def _learn(code: CodeType) -> None:
     if id(code) not in _known:
         for inner in inner_codes(code):
-            learn(inner)
+            _learn(inner)
             _outer[id(inner)] = code
         _known[id(code)] = code
 
 
-def owners_of(function: FunctionType, running: Iterable[CodeType]) -> tuple[Owner | None, ...]:
-    """For each cell of the function, the code whose variable it is, unless that is unknown or the variable shared."""
-    code = function.__code__
+def owners_of(code: CodeType, module: dict[str, Any], stack: Iterable[FrameType]) -> tuple[Owner | None, ...]:
+    """For each free variable, the code whose variable it is, unless that is unknown or the variable shared."""
     if id(code) not in _searched:
-        for one in (*running, *_codes_in(function.__globals__.copy().values())):
+        for one in (*(at.f_code for at in stack), *_codes_in(module.copy().values())):
             if one.co_filename == code.co_filename:
-                learn(one)
+                _learn(one)
         _searched[id(code)] = code
     return _owners_of(code)
+
+
+def is_part_of(code: CodeType, outer: CodeType) -> bool:
+    """Whether it is that code, or a function within it."""
+    return code is outer or (id(code) in _outer and is_part_of(_outer[id(code)], outer))
 
 
 def _codes_in(values: Iterable[Any], is_class: bool = False) -> Iterable[CodeType]:
@@ -75,21 +87,15 @@ def _owners_of(code: CodeType) -> tuple[Owner | None, ...]:
 
 
 def _owner_of(code: CodeType, name: str) -> Owner | None:
-    inner, outer = code, _outer.get(id(code))
+    inner, outer, is_outside = code, _outer.get(id(code)), id(code) in _handlers
     while outer is not None and name not in outer.co_cellvars:
-        inner, outer = outer, _outer.get(id(outer))
+        inner, outer, is_outside = outer, _outer.get(id(outer)), is_outside or id(outer) in _handlers
     if outer is None or not all(map(is_comprehension, writers := _writers(outer, name))):
         return None
     flow = flow_of(outer)
-    stores = flow.places("STORE_DEREF", "DELETE_DEREF", name=name)
-    if not stores and not writers:
+    if not writers and not flow.places("STORE_DEREF", "DELETE_DEREF", name=name):
         return None
-    creation = flow.creation_of(inner)
-    place, rounds = flow.place_of(creation), flow.places("FOR_ITER")
-    may_stop = flow.reached_from(place, rounds, by_errors=False) & (flow.awaits | flow.returns)
-    ahead = flow.reached_from(place, flow.awaits) & stores
-    runs_ahead = not may_stop and any(place in flow.reached_from(store, flow.awaits) for store in ahead)
-    return Owner(name, outer, creation, runs_ahead)
+    return Owner(name, outer, flow.creation_of(inner), rounds_of_function(outer, name, inner), is_outside)
 
 
 def _writers(code: CodeType, name: str) -> list[CodeType]:
@@ -125,7 +131,22 @@ def looped_globals(code: CodeType, offset: int) -> tuple[str, ...]:
 
 
 @cached_by_code
-def is_in_loop(code: CodeType, offset: int, creation: int) -> bool:
+def rebinds_cells(code: CodeType) -> bool:
+    """Whether it, or a function within it, gives a second value to a variable that an inner function reads."""
+    for name in code.co_cellvars:
+        flow = flow_of(code)
+        stores = flow.places("STORE_DEREF", name=name)
+        if stores and (name in code.co_varnames or any(stores & flow.reached_from(store) for store in stores)):
+            return True
+        if any(map(is_comprehension, _writers(code, name))):
+            return True
+    return any(map(rebinds_cells, inner_codes(code)))
+
+
+@cached_by_code
+def reads_between(code: CodeType, name: str, start: int, end: int) -> bool:
+    """Whether the code may read the variable on its way from one offset to the other."""
     flow = flow_of(code)
-    here, there = flow.place_of(offset), flow.place_of(creation)
-    return there in flow.reached_from(here) and here in flow.reached_from(there)
+    first, last = flow.place_of(start), flow.place_of(end)
+    reads = flow.loads(name) & (flow.reached_from(first, {last}) | {first})
+    return any(last in flow.reached_from(read) for read in reads)

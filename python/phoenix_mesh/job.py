@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overloa
 from ._annotations import signature_of
 from ._attempt import Attempt, Call, Event, Frame, Interrupted, Misuse
 from ._awaited import Done, MustAwait, mark_as_async
+from ._callers import Callers
 from ._channel import data_in, log
 from ._closures import Closure, Results
 from ._data import from_plain
@@ -70,6 +71,7 @@ def _checks_signature(method: F) -> F:
 
     @functools.wraps(method)
     def call(*args: Any, **options: Any) -> Any:
+        args[0]._callers.check(args[0]._frame, args[0]._fail)
         try:
             return method(*args, **options)
         except TypeError:
@@ -91,6 +93,7 @@ class _JobBase:
         self._pid = os.getpid()
         self._names = threading.Lock()
         self._results: Results = {}
+        self._callers = Callers()
         self.event: dict[str, Any] = attempt.pulled["event"]
         """The message as a CloudEvent."""
         self.id: str = self.event["id"]

@@ -4,12 +4,14 @@
 
 import asyncio
 import functools
+import inspect
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import anyio
+import loops
 import pytest
 from workers import Pool
 
@@ -178,7 +180,37 @@ def test_a_function_that_reaches_step_after_its_loop_fails_before_any_effect(poo
     for type in ("run", "branches", "listed", "threads"):
         record = pool.finished(pool.submit(type=type))
         assert (record["attempts"], mailed) == (1, [])
-        assert "job.step(name, function, name)" in record["error"]["message"]
+        advice = "such as name=name" if type == "branches" else "job.step(name, function, name)"
+        assert advice in record["error"]["message"]
+
+
+def run_loop(pool: Pool, program: loops.Program) -> tuple[Any, list[str]]:
+    """Returns the job's record, and what it has mailed until its worker has stopped."""
+    mailed: list[str] = []
+
+    async def handler(_: str, job: AsyncJob) -> None:
+        await program(job, mailed.append)
+
+    def plain(_: str, job: Job) -> None:
+        program(job, mailed.append)
+
+    pool.start(handler if inspect.iscoroutinefunction(program) else plain, mail=lambda name, _: mailed.append(name))
+    record = pool.finished(pool.submit(pool.agent, maxRetries=0))
+    pool.close()
+    return record, sorted(mailed)
+
+
+@pytest.mark.parametrize("program", loops.RIGHT)
+def test_a_correct_loop_is_not_refused(pool: Pool, program: loops.Program) -> None:
+    record, mailed = run_loop(pool, program)
+    assert (record.get("error"), mailed) == (None, loops.NAMES)
+
+
+@pytest.mark.parametrize("program", loops.REFUSED)
+def test_a_loop_whose_item_cannot_be_kept_fails_before_any_effect(pool: Pool, program: loops.Program) -> None:
+    record, mailed = run_loop(pool, program)
+    assert (record["state"], mailed) == ("failed", [])
+    assert "reads the variable" in record["error"]["message"]
 
 
 def test_a_loop_that_waits_for_its_threads_shares_its_item(pool: Pool) -> None:
@@ -250,3 +282,36 @@ def test_an_undo_that_cannot_take_the_arguments_fails_before_its_step(pool: Pool
     pool.start(lambda _, job: job.step("mail", mailed.append, "a", undo=lambda value, name, more: None))
     record = pool.finished(pool.submit())
     assert (record["attempts"], mailed, "`undo` must take" in record["error"]["message"]) == (1, [], True)
+
+
+def test_handlers_that_a_loop_has_made_keep_working(pool: Pool) -> None:
+    handlers = []
+    for greeting in ["hello"]:
+
+        async def handler(_: None, job: AsyncJob) -> Any:
+            return await job.step("greet", str.upper, greeting)
+
+        handlers.append(handler)
+    pool.start(handlers[0])
+    assert pool.result(pool.submit()) == "HELLO"
+
+
+def test_helpers_and_objects_of_a_generator_are_replayed(pool: Pool) -> None:
+    mailed: list[str] = []
+
+    async def handler(_: None, job: AsyncJob) -> Any:
+        for name in NAMES:
+
+            async def one() -> None:
+                await job.step(f"mail {name}", loops.Tool(lambda: mailed.append(name)))
+                await job.wait_for(f"sent {name}")
+
+            yield await asyncio.gather(one())
+
+    pool.start(handler)
+    id = pool.submit()
+    pool.parked(id)
+    for name in NAMES:
+        pool.notify(id, f"sent%20{name}", None)
+    pool.result(id)
+    assert mailed == NAMES
