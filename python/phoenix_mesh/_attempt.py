@@ -1,8 +1,11 @@
 """Runs one attempt of a handler. The gateway decides what runs and in which order, and this module carries it out."""
 
 import asyncio
+import base64
 import contextlib
 import contextvars
+import functools
+import json
 import queue
 import threading
 from collections import Counter
@@ -16,7 +19,7 @@ from ._channel import Channel, Command, log
 from ._logs import FailureLog
 from ._loop import Quiet, are_timers_watched, is_gathering
 from ._slots import Slots
-from .errors import MeshError
+from .errors import MeshError, MeshTimeout
 
 if TYPE_CHECKING:
     from ._closures import Closure
@@ -48,7 +51,9 @@ class Frame:
     has_begun: bool = False
     is_unwinding: bool = False
     is_overdue: bool = False
-    """Its timeout has passed, and it runs in the thread of its caller."""
+    """Its timeout has passed, and it is a plain handler's step."""
+    is_abandoned: bool = False
+    """The gateway has had its end, although its thread still runs."""
     thread: int | None = None
     after: int | None = None
     """The call whose outcome it has had last."""
@@ -89,6 +94,12 @@ class Frame:
     def is_undo(self) -> bool:
         return self.id.endswith(".undo")
 
+    @property
+    def must_finish(self) -> bool:
+        """A step with an undo is left to finish, because an effect that was cut short could not be undone."""
+        call = self.call
+        return call is not None and call.undo is not None and "timeout" not in call.members and not self.is_undo
+
 
 @dataclass(eq=False, slots=True)
 class Call:
@@ -104,6 +115,8 @@ class Call:
     future: "asyncio.Future[Event] | None" = None
     is_branch: bool = False
     """It was made by another task or thread than that of its frame."""
+    has_own_thread: bool = False
+    """It is a step with a timeout outside a job, whose caller's thread has to stay free to answer."""
     id: int = 0
     is_abandoned: bool = False
     """Its job has gone on without the caller's thread, which must not handle the timeout a second time."""
@@ -180,6 +193,14 @@ class Attempt:
         """Resolved when the last frame ends, or if `_awaits_threads`, when the threads have reacted."""
         self._awaits_threads = False
 
+    @functools.cached_property
+    def is_job(self) -> bool:
+        """Whether the gateway can replay it. Only the assignment's id tells a job from a plain message."""
+        try:
+            return "job" in json.loads(base64.urlsafe_b64decode(self.pulled["id"] + "=="))
+        except (TypeError, ValueError):
+            return bool(self.pulled["kind"] == "message")
+
     async def run(self) -> None:
         """Returns once the attempt is over and all its functions have ended."""
         await self._slots.take_first()
@@ -230,7 +251,7 @@ class Attempt:
     # ---- commands ----------------------------------------------------------------------------------------------------
 
     def send(self, frame: Frame, members: Event, data: bytes = b"") -> None:
-        if self.is_over:
+        if self.is_over or frame.is_abandoned:
             return
         members = {key: one for key, one in members.items() if one is not None}
         members["frame"] = frame.id
@@ -244,6 +265,19 @@ class Attempt:
         self.send(frame, verdict)
         if caller != (frame.task or frame.thread):
             self._unwind(frame)
+        # A verdict takes effect once its frame and the outer ones have ended. The gateway refuses that of a request.
+        outer = frame if self.pulled["kind"] == "message" and not frame.is_undo else None
+        while outer is not None:
+            if outer.task is None and outer.thread != caller and not outer.must_finish:
+                self._abandon(outer, {})
+            outer = None if outer.call is None else outer.call.frame
+
+    def _abandon(self, frame: Frame, outcome: Event) -> None:
+        """Nothing can stop a thread, so the gateway gets the frame's end without it."""
+        if not frame.has_ended:
+            self.send(frame, {"op": "throw", **outcome})
+            self._is_ending = frame.is_abandoned = True
+            frame.set_cancelled()
 
     def _unwind(self, frame: Frame) -> None:
         """One of its branches is interrupted. A task group or an unread future would hide that from the frame."""
@@ -256,7 +290,7 @@ class Attempt:
     def begin(self, call: Call) -> None:
         frame = call.frame
         self.thread_reacted(call.inbox is not None)
-        if self.is_over:
+        if self.is_over or frame.is_abandoned:
             # A loop that catches everything must not keep the processor busy.
             self.loop.call_later(0.1, self._deliver, call, {"kind": "error"})
             return
@@ -435,7 +469,7 @@ class Attempt:
         self._started.add(frame.id)
         self._frames[frame.id] = frame
         self._note_reaction(frame)
-        if frame.call is not None and frame.call.inbox is None and not frame.is_undo:
+        if frame.call is not None and (frame.call.inbox is None or frame.call.has_own_thread) and not frame.is_undo:
             self.start_timeout(frame)
         if frame.call is not None and frame.call.inbox is not None and not frame.call.is_branch:
             frame.older_threads = frozenset(threading.enumerate())
@@ -451,11 +485,14 @@ class Attempt:
     def _expire(self, frame: Frame, call: Call) -> None:
         self.send(frame, {"op": "expire"})
         frame.is_overdue = call.inbox is not None
-        if frame.is_overdue and self.pulled["kind"] == "message":
+        if frame.is_overdue and not call.has_own_thread:
             frame.timer = self.loop.call_later(_OVERDUE_SECONDS, self._leave_thread, frame, call)
 
     def _leave_thread(self, frame: Frame, call: Call) -> None:
-        """Nothing can stop a thread. So once the timeout is stored, and no other step would be cut, the job moves."""
+        """Nothing can stop a thread. So once the timeout is stored, and no other step would be cut, the job moves.
+
+        A request or plain message would lose its steps, and so it fails.
+        """
         stuck: set[Call | None] = {None}
         for one in self._frames.values():
             outer = one.call if one.is_overdue else None
@@ -466,6 +503,11 @@ class Attempt:
             return
         if call.inbox.empty() or any(one.call not in stuck for one in self._frames.values()):
             frame.timer = self.loop.call_later(_OVERDUE_SECONDS / 10, self._leave_thread, frame, call)
+        elif not self.is_job:
+            problem = f"Step {call.members['name']!r} took longer than its timeout of {call.members['timeout']} ms"
+            error = MeshTimeout("ERR_TIMEOUT", f"{problem}, and still holds the thread of its handler's transaction.")
+            self._abandon_threads()
+            self._abandon(self.root, self._describe(self.root, error))
         else:
             message = "Step %r of job %r still holds its thread after its timeout, so the job is replayed in another."
             log.warning(message, call.members["name"], self.pulled["event"]["id"])
@@ -531,9 +573,7 @@ class Attempt:
     # ---- the end -----------------------------------------------------------------------------------------------------
 
     def _cancel(self, frame: Frame) -> None:
-        """A step with an undo is left to finish, because an effect that was cut short could not be undone."""
-        call = frame.call
-        if call is not None and call.undo is not None and "timeout" not in call.members and not frame.is_undo:
+        if frame.must_finish:
             return
         frame.set_cancelled()
         if frame.task is not None and frame.has_begun:

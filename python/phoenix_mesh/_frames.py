@@ -1,7 +1,7 @@
 """Calls a user's functions.
 
 A coroutine runs on the worker's event loop. A plain function runs in the thread that has called it, unless that is the
-loop's thread. It then gets one of the worker's threads.
+loop's thread. It then gets one of the worker's threads. For the one exception, see `Call.has_own_thread`.
 """
 
 import asyncio
@@ -21,6 +21,7 @@ from ._attempt import FRAME, Attempt, Call, Event, Frame, Interrupted, Unstorabl
 from ._borrowed_loop import call_with_loop
 from ._channel import data_in, data_member
 from ._data import to_plain
+from ._databases import following
 from ._handlers import Handler
 from ._threads import Threads
 from ._traces import continued
@@ -67,7 +68,7 @@ def step_value(event: Event) -> Any:
 
 def start_frame(frame: Frame, event: Event, handler: Handler, job: Any) -> None:
     attempt, call, hosted = frame.attempt, frame.call, cast(HostedHandler, handler)
-    if call is not None and call.inbox is not None and not frame.is_undo:
+    if call is not None and call.inbox is not None and not call.has_own_thread and not frame.is_undo:
         return call.inbox.put(frame)
     context = call.context.copy() if call else contextvars.copy_context()
     context.run(FRAME.set, frame)
@@ -84,7 +85,8 @@ def _hooked(handler: HostedHandler, job: Any, function: Callable[..., Any], *arg
         return function(*args)
     with _Hooked() as stack:
         for hook in handler.hooks:
-            stack.enter_context(hook(job))
+            if (value := stack.enter_context(hook(job))) is not None:
+                stack.enter_context(following(value))
         return function(*args)
 
 

@@ -3,15 +3,13 @@
 import asyncio
 import contextlib
 import contextvars
-import functools
 import queue
-import sys
 import threading
 from collections.abc import Callable
 from typing import Any
 
 from ._borrowed_loop import lending
-from ._channel import log
+from ._databases import release_between_functions
 
 # Idle threads beyond this number end after a while.
 _KEPT_THREADS = 32
@@ -62,7 +60,7 @@ class Threads:
     def _serve(self, inbox: "queue.SimpleQueue[_Task | None]") -> None:
         while self._serve_one(inbox):
             pass
-        _release_connections(is_last=True)
+        release_between_functions(is_last=True)
 
     def _serve_one(self, inbox: "queue.SimpleQueue[_Task | None]") -> bool:
         try:
@@ -77,12 +75,12 @@ class Threads:
             return False
         context, function, done = task
         value = error = None
-        _release_connections()
+        release_between_functions()
         try:
             value = context.run(function)
         except BaseException as thrown:
             error = thrown
-        _release_connections()
+        release_between_functions()
         with self._lock:
             if self._is_closed:
                 inbox.put(None)
@@ -90,34 +88,3 @@ class Threads:
                 self._idle.append(inbox)
         done(value, error)
         return True
-
-
-def _release_connections(is_last: bool = False) -> None:
-    """Django opens a connection for each thread, and by itself releases it only around a request."""
-    if (db := sys.modules.get("django.db")) is None or not hasattr(db, "close_old_connections"):
-        return
-    try:
-        if sys.modules["django.conf"].settings.configured:
-            db.connections.close_all() if is_last else db.close_old_connections()
-    except Exception:
-        log.exception("Cannot release the Django connections of a thread.")
-
-
-def warn_of_held_connections() -> None:
-    """Call before a thread waits for a child. Its connection may have a cursor or a lock, so it is not taken away."""
-    if (connections := getattr(sys.modules.get("django.db"), "connections", None)) is None:
-        return
-    with contextlib.suppress(Exception):
-        for one in connections.all(initialized_only=True):
-            if one.connection is not None and getattr(one, "pool", None) is not None:
-                _warn_of_pool(one.alias, one.pool.max_size)
-
-
-@functools.cache
-def _warn_of_pool(alias: str, size: int) -> None:
-    log.warning(
-        "A handler keeps a pooled connection to the database %r while it waits for a child. With %d such jobs, no "
-        "other job gets one. Call django.db.connections.close_all() before job.child(), or use an async handler.",
-        alias,
-        size,
-    )

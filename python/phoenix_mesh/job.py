@@ -20,11 +20,11 @@ from ._callers import Callers
 from ._channel import data_in, log
 from ._closures import Closure, Results
 from ._data import from_plain
+from ._databases import is_bound_to_thread, release_before_wait
 from ._frames import plain_member, run_step_here, step_value
 from ._http import ChildOptions, Duration, check_options, milliseconds, query_of
 from ._inputs import digest_of_inputs
 from ._loop import has_random_start
-from ._threads import warn_of_held_connections
 from ._traces import current as current_trace
 from .errors import MeshError
 
@@ -344,7 +344,6 @@ class Job(_JobBase):
         self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
     ) -> Any:
         """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
-        warn_of_held_connections()
         return _result(self._run(self._child(name, agent, data, timeout, options)()), returns)
 
     @_checks_signature
@@ -363,6 +362,11 @@ class Job(_JobBase):
         if threading.get_ident() == self._attempt.thread:
             advice = "Register an `async def`, and give its decorators @functools.wraps."
             raise Misuse(f"This handler is a plain function, so async code cannot use its job. {advice}")
+        if call.function is None:
+            release_before_wait()
+        # Only a job can be replayed in another thread if the function does not give this one back.
+        elif "timeout" in call.members and not self._attempt.is_job:
+            call.has_own_thread = not is_bound_to_thread()
         call.inbox = queue.SimpleQueue()
         self._attempt.soon(self._attempt.begin, call)
         while isinstance(received := call.inbox.get(), Frame):

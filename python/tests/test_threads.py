@@ -11,6 +11,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +19,7 @@ import pytest
 from cluster import PATIENCE_SECONDS, Proxy, until
 from workers import Pool
 
-from phoenix_mesh import AsyncJob, Job, MeshError, MeshTimeout, Worker
+from phoenix_mesh import AsyncJob, Job, Mesh, MeshError, MeshTimeout, Worker
 
 LOOPS = [
     importlib.import_module(name).new_event_loop for name in ("asyncio", "uvloop") if importlib.util.find_spec(name)
@@ -267,6 +268,81 @@ def test_a_job_goes_on_without_a_thread_that_ignores_its_timeout(pool: Pool, ret
     may_end.set()
     until("the threads", lambda: calls["finally"] == retries + 2)
     assert calls == {"before": 1, "hang": retries + 1, "caught": 1, "finally": retries + 2}
+
+
+@pytest.mark.parametrize("kind", ["request", "stream", "send"])
+def test_a_call_that_is_no_job_is_answered_while_a_step_ignores_its_timeout(
+    pool: Pool, proxy: Proxy, kind: str
+) -> None:
+    may_end = threading.Event()
+    calls = Counter[str]()
+
+    def hang() -> None:
+        calls["hang"] += 1
+        may_end.wait()
+
+    def handler(_: None, job: Job) -> str:
+        calls["handler"] += 1
+        with pytest.raises(MeshTimeout):
+            job.step("hang", hang, timeout=0.1, retries=1)
+        calls["caught"] += 1
+        return "late"
+
+    def parts(data: None, job: Job) -> Iterator[str]:
+        yield handler(data, job)
+
+    pool.start(parts if kind == "stream" else handler, ready=lambda _data, _job: None)
+    pool.result(pool.submit(type="ready"))
+    with Mesh(proxy.url) as mesh, contextlib.ExitStack() as stack:
+        stack.callback(may_end.set)
+        # The first call's threads must not keep the only slot.
+        for _ in range(2):
+            answer = getattr(mesh, kind)(pool.agent, type="run", timeout=PATIENCE_SECONDS)
+            assert kind == "send" or (list(answer) == ["late"] if kind == "stream" else answer == "late")
+    assert calls == {"handler": 2, "hang": 4, "caught": 2}
+
+
+@pytest.mark.parametrize("place", ["handler", "step", "step of a thread"])
+@pytest.mark.parametrize("verdict", ["term", "nak", "postpone"])
+def test_a_verdict_in_a_thread_does_not_wait_for_the_handler(pool: Pool, verdict: str, place: str) -> None:
+    may_return, has_returned = threading.Event(), threading.Event()
+
+    def handler(_: None, job: Job) -> str:
+        def end() -> None:
+            job.term("refused") if verdict == "term" else getattr(job, verdict)(3600)
+
+        def moderate() -> None:
+            with ThreadPoolExecutor() as threads:
+                threads.submit(job.step, "moderate", end) if place == "step of a thread" else threads.submit(end)
+            may_return.wait()
+
+        try:
+            job.step("moderate", moderate) if place == "step" else moderate()
+            return "published"
+        finally:
+            has_returned.set()
+
+    pool.start(handler, ready=lambda _data, _job: None)
+    id, state = pool.submit(), "failed" if verdict == "term" else "scheduled"
+    try:
+        until("the verdict", lambda: pool.record(id)["state"] == state)
+    finally:
+        may_return.set()
+    assert has_returned.wait(PATIENCE_SECONDS)
+    pool.result(pool.submit(type="ready"))
+    assert pool.record(id)["state"] == state
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_a_return_or_a_second_verdict_does_not_override_the_first(pool: Pool, in_thread: bool) -> None:
+    def handler(_: None, job: Job) -> str:
+        for end in (functools.partial(job.term, "refused"), functools.partial(job.postpone, 3600)):
+            with contextlib.suppress(BaseException), ThreadPoolExecutor() as threads:
+                threads.submit(end) if in_thread else end()
+        return "published"
+
+    pool.start(handler)
+    assert pool.finished(pool.submit())["error"]["code"] == "ERR_TERMINATED"
 
 
 def test_hooks_run_in_the_threads_that_run_the_code(pool: Pool, proxy: Proxy) -> None:
