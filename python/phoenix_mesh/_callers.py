@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 
 from ._attempt import Frame
 from ._bytecode import flow_of
-from ._closures import is_bound_by_step
+from ._closures import is_bound_by_step, is_certain
 from ._stacks import callers_in, is_late, stack_of
 from ._variables import Owner, owners_of, reads_between
 
@@ -39,7 +39,7 @@ class Callers:
             for owner in owners_of(at.f_code, at.f_globals, stack) if at.f_code.co_freevars else ():
                 if owner is None or owner.rounds.timely is None or owner.is_outside or is_bound_by_step(owner, frame):
                     continue
-                if self._is_stale(at, owner, frame, stack):
+                if self._is_stale(at, owner, frame, stack) and is_certain(owner):
                     problem = f"{at.f_code.co_name}() reads the variable {owner.name!r}, but its loop has gone on."
                     fail(f"{problem} Give the function its item as a parameter, such as {owner.name}={owner.name}.")
 

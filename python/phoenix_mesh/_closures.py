@@ -5,11 +5,12 @@ import inspect
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from types import CellType, FrameType, FunctionType, MethodType
+from types import CellType, CodeType, FrameType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
 from ._attempt import FRAME, Call, Frame, Misuse
-from ._bytecode import flow_of, names_of
+from ._bytecode import cached_by_code, flow_of, names_of
+from ._logs import log
 from ._references import functions_within
 from ._rounds import rounds_at
 from ._stacks import ASYNC, callers_in, is_branch_of, is_late, stack_of, stacks_of_job
@@ -133,7 +134,7 @@ class Closure:
             if _content(variable.cell) is not variable.value or is_late(owner, call.frame, (), call.is_branch):
                 stale.append(owner)
         for owner in stale:
-            if not is_bound_by_step(owner, call.frame):
+            if not is_bound_by_step(owner, call.frame) and is_certain(owner):
                 raise _rebound(owner.name)
 
     def _may_change(self, held: Held, call: Call) -> bool:
@@ -236,6 +237,23 @@ def is_bound_by_step(owner: Owner, frame: Frame) -> bool:
             return True
         frame = call.frame
     return False
+
+
+def is_certain(owner: Owner) -> bool:
+    """Whether a late read of the variable is a fault. If the program may be correct, it only gets a warning."""
+    if owner.rounds.may_be_constant:
+        _warn_once(owner.code, owner.name)
+    return not owner.rounds.may_be_constant
+
+
+@cached_by_code
+def _warn_once(code: CodeType, name: str) -> None:
+    log.warning(
+        "A function from a loop in %s() reads the variable %r after its round, and so gets its latest value. "
+        "Pass it as an argument, or assign it before the loop if it never changes.",
+        code.co_name,
+        name,
+    )
 
 
 def _may_rebind(stack: list[FrameType]) -> bool:

@@ -20,6 +20,8 @@ class Rounds(NamedTuple):
     """The variable is no item: all rounds give it the same value, or the function wants its latest one."""
     is_made_before: bool = False
     """The function was made before the loop."""
+    may_be_constant: bool = False
+    """A `for` loop assigns the variable from a call that takes none of the loop's variables, as in `a = get_a()`."""
 
 
 @cached_by_code
@@ -46,7 +48,7 @@ def rounds_of_function(code: CodeType, name: str, inner: CodeType) -> Rounds:
     if loop and (after := flow.after_for(loop)) is not None:
         last = last.union(*(flow.reached_from(use, loop) - after - loop for use in uses - found.keys() - after))
     timely = last.union(*(one.timely or () for one in found.values()))
-    return Rounds(timely, all(one.waits for one in found.values()), is_made_before=not loop)
+    return Rounds(timely, all(one.waits for one in found.values()), False, not loop, _ignores_item(flow, stores))
 
 
 def _uses(flow: Flow, creation: int, stores: set[int], loop: set[int]) -> set[int]:
@@ -71,13 +73,25 @@ def _is_constant(flow: Flow, stores: set[int]) -> bool:
     return (changed - {None}).isdisjoint(one for at in operand for one in (*flow.loaded_at(at), flow.global_at(at)))
 
 
+def _ignores_item(flow: Flow, stores: set[int]) -> bool:
+    store, *others = stores
+    loop, operand = flow.loop_around(store, {store}), flow.operand_of(store)
+    if others or flow.after_for(loop) is None or flow.is_join(store) or _is_target(flow, stores):
+        return False
+    return not _takes(flow, operand, {name for at in loop if (name := flow.stored_at(at))})
+
+
+def _is_target(flow: Flow, stores: set[int]) -> bool:
+    heads = {flow.line_of(head) for head in flow.places("FOR_ITER", "GET_ANEXT")}
+    return any(flow.line_of(store) in heads for store in stores)
+
+
 def _wants_latest(flow: Flow, name: str, stores: set[int], loop: set[int], inner: CodeType) -> bool:
     """The target of a `for` is always an item. Any other variable is state for a function from before the loop.
 
     So is a sum for a function that gets its item as an argument.
     """
-    heads = {flow.line_of(head) for head in flow.places("FOR_ITER", "GET_ANEXT")}
-    if any(flow.line_of(store) in heads for store in stores):
+    if _is_target(flow, stores):
         return False
     if not loop:
         return True

@@ -213,6 +213,23 @@ def test_a_loop_whose_item_cannot_be_kept_fails_before_any_effect(pool: Pool, pr
     assert "reads the variable" in record["error"]["message"]
 
 
+def test_a_late_read_of_a_value_that_may_be_constant_only_warns(pool: Pool, caplog: pytest.LogCaptureFixture) -> None:
+    async def program(job: Any, mail: Mail) -> None:
+        calls, settings = [], {"send": mail}
+        for name in NAMES:
+            send = settings.get("send")
+
+            async def one(name: str = name) -> None:
+                await job.step(f"mail {name}", send, name)
+
+            calls.append(one())
+        await asyncio.gather(*calls)
+
+    record, mailed = run_loop(pool, program)
+    assert (record.get("error"), mailed) == (None, sorted(NAMES))
+    assert caplog.text.count("in program() reads the variable 'send' after its round") == 1
+
+
 def test_a_loop_that_waits_for_its_threads_shares_its_item(pool: Pool) -> None:
     def handler(_: None, job: Job) -> list[str]:
         step: Any = job.step
