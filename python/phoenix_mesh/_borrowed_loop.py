@@ -3,40 +3,27 @@
 The function *borrows* the worker's event loop: from its first use of the loop until it returns, the loop's own thread
 waits. A function that does not use the loop blocks nothing, and sees no running loop, as Django and asyncio.run() need.
 
-A use is noticed in one of three places:
-
-- in the thread's stand-in, which asyncio.get_event_loop() returns
-- in the worker's loop, if the function holds that itself
-- in the thread's profile function, because asyncio.get_running_loop() has no other hook
-
-A profile function makes its thread about three times slower, and from Python 3.12 all others almost twice. So it is
-removed once the function waits or has made `_WATCHED_CALLS` calls, which one that only starts asyncio work does not.
+Only a profile function could notice a call of asyncio.get_running_loop(). From Python 3.12, setting one slows every
+thread of the process, and fails after 2^23 times. So a function whose code shows such a call borrows in advance.
 """
 
 import asyncio
-import contextlib
-import dis
-import os
-import sys
+import functools
+import inspect
 import threading
 from collections.abc import Callable, Iterator
-from types import CodeType, FrameType
+from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
-from ._bytecode import cached_by_code
-from ._loop import wrapping
+from ._bytecode import flow_of
 
-_WATCHED_CALLS = 20_000
-_WAITING_BUILTINS = frozenset({"sleep", "recv", "recv_into", "select", "poll", "control", "waitpid"})
-# Functions of the standard library, each with its module.
-_WAITING_FUNCTIONS = {"wait": "threading", "join": "threading", "read": "ssl"}
-_WATCHED_FUNCTIONS = {"_get_loop": "asyncio.futures", "get_event_loop": "asyncio.events", **_WAITING_FUNCTIONS}
-_WATCHED_FUNCTIONS["_find_and_load"] = "importlib._bootstrap"
-
-_GET_RUNNING_LOOP = asyncio.get_running_loop
-_GET_EVENT_LOOP = (asyncio.get_event_loop, getattr(asyncio.events, "_get_event_loop", asyncio.get_event_loop))
-_BLOCKS = ("SETUP_FINALLY", "SETUP_WITH")
-_COPIES_LOCALS = sys.version_info < (3, 11)
+# These fail without a running loop, before the thread's stand-in could notice them.
+_NEED_LOOP = frozenset({"create_task", "get_running_loop"})
+# These may take the loop from their arguments.
+_USE_LOOP = _NEED_LOOP | {"gather", "shield", "ensure_future", "run_in_executor", "as_completed", "current_task"}
+_USE_LOOP |= {"Future", "Task", "all_tasks", "call_later", "call_soon"}
+_RUN_LOOP = frozenset({"new_event_loop", "run_until_complete"})
+_MAX_DEPTH = 2
 
 _local = threading.local()
 
@@ -44,7 +31,6 @@ _local = threading.local()
 class _Loan:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
-        self.pid = os.getpid()
         self.was_used = False
         self._returned: threading.Event | None = None
 
@@ -73,21 +59,6 @@ class _Loan:
             self.loop.set_debug(True)
 
 
-def _current_loan() -> _Loan | None:
-    """That of this thread's function. A process that it has forked cannot reach the loop."""
-    loan: _Loan | None = vars(_local).get("loan")
-    return loan if loan is not None and loan.pid == os.getpid() else None
-
-
-def _borrow(loop: asyncio.AbstractEventLoop) -> bool:
-    """Does nothing within another loop, such as that of asyncio.run()."""
-    loan = _current_loan()
-    if loan is None or loan.loop is not loop or asyncio._get_running_loop() is not None:
-        return False
-    loan.begin()
-    return True
-
-
 class _StandIn(asyncio.SelectorEventLoop):
     """What asyncio.get_event_loop() returns in a thread. Code that runs this loop itself gets an ordinary one."""
 
@@ -107,7 +78,7 @@ class _StandIn(asyncio.SelectorEventLoop):
             self.close()
 
     def _owner(self) -> Any:
-        loan = _current_loan()
+        loan: _Loan | None = getattr(_local, "loan", None)
         is_own = loan is None or self._is_driven or (self._is_open and self.is_running())
         return super() if loan is None or is_own else loan.begin()
 
@@ -117,12 +88,6 @@ class _StandIn(asyncio.SelectorEventLoop):
     def create_future(self) -> Any:
         return self._owner().create_future()
 
-    def call_soon(self, *args: Any, **options: Any) -> Any:  # type: ignore[override]
-        return self._owner().call_soon(*args, **options)
-
-    def call_later(self, *args: Any, **options: Any) -> Any:  # type: ignore[override]
-        return self._owner().call_later(*args, **options)
-
     def run_in_executor(self, *args: Any) -> Any:  # type: ignore[override]
         return self._owner().run_in_executor(*args)
 
@@ -130,7 +95,7 @@ class _StandIn(asyncio.SelectorEventLoop):
         async def outcome() -> Any:
             return await future
 
-        loan = _current_loan()
+        loan: _Loan | None = getattr(_local, "loan", None)
         if loan is not None and loan.was_used:
             loan.end()
             return asyncio.run_coroutine_threadsafe(outcome(), loan.loop).result()
@@ -142,20 +107,6 @@ class _StandIn(asyncio.SelectorEventLoop):
             self._is_driven = False
 
 
-def lending(loop: asyncio.AbstractEventLoop) -> contextlib.AbstractContextManager[None]:
-    """Notices a call such as `lambda: loop.run_in_executor(…)`."""
-
-    def lent(method: Callable[..., Any]) -> Callable[..., Any]:
-        def call(*args: Any, **options: Any) -> Any:
-            if asyncio._get_running_loop() is None:
-                _borrow(loop)
-            return method(*args, **options)
-
-        return call
-
-    return wrapping(loop, {"create_task": lent, "run_in_executor": lent})
-
-
 def call_with_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., Any], args: tuple[Any, ...]) -> Any:
     """Calls the function in this thread."""
     stand_in: _StandIn | None = getattr(_local, "stand_in", None)
@@ -163,111 +114,65 @@ def call_with_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., Any]
         stand_in = _local.stand_in = _StandIn()
     asyncio.set_event_loop(stand_in)
     loan = _local.loan = _Loan(loop)
-    watch = _watcher(loop)
     try:
-        if sys.getprofile() is None:
-            sys.setprofile(watch)
+        if _uses_loop_unnoticed(function, args):
+            loan.begin()
         return function(*args)
     except RuntimeError as error:
         if error.args != ("no running event loop",):
             raise
-        raise RuntimeError(
-            "The step's function has no running event loop, because a plain function gets one only before it waits or "
-            "computes. Make it an `async def`."
-        ) from error
+        problem = "The step's function has no running event loop, because a plain function runs in a thread."
+        raise RuntimeError(f"{problem} Make it an `async def`.") from error
     finally:
-        if sys.getprofile() is watch:
-            sys.setprofile(None)
         _local.loan = None
         loan.end()
         asyncio.set_event_loop(None)
 
 
-def _watcher(loop: asyncio.AbstractEventLoop) -> Callable[[FrameType, str, Any], None]:
-    """A profile function that borrows the loop just before a call that needs it."""
-    # A call has two events.
-    left = 2 * _WATCHED_CALLS
-    builtin: object = None
-    importer: FrameType | None = None
-
-    def watch(frame: FrameType, event: str, argument: Any) -> None:
-        nonlocal left, builtin, importer
-        left -= importer is None
-        # An import does not count, because only the function's first call makes it.
-        if importer is not None:
-            importer = None if event == "return" and frame is importer else importer
-        elif event == "c_call":
-            builtin = argument
-            if argument is _GET_RUNNING_LOOP:
-                if asyncio._get_running_loop() is None and not _is_test(frame):
-                    _borrow(loop)
-            elif getattr(argument, "__name__", None) in _WAITING_BUILTINS:
-                left = 0
-        elif event == "call" and (name := frame.f_code.co_name) in _WATCHED_FUNCTIONS and frame.f_back is not None:
-            module, caller = frame.f_globals.get("__name__"), frame.f_back.f_code.co_name
-            if module != _WATCHED_FUNCTIONS[name]:
-                pass
-            elif name == "_find_and_load":
-                importer = frame
-            elif name == "_get_loop":
-                # These take the loop from a future.
-                if caller in ("gather", "shield"):
-                    with contextlib.suppress(AttributeError, KeyError):
-                        _borrow(frame.f_locals["fut"].get_loop())
-            elif name == "get_event_loop":
-                # The constructors of Future and Task ask the policy, and would keep the stand-in as their loop.
-                is_constructor, builtin = builtin not in _GET_EVENT_LOOP, None
-                if is_constructor and _has_stand_in() and _borrow(loop):
-                    asyncio.set_event_loop(loop)
-            # Thread.start() waits only for a moment.
-            elif frame.f_back.f_globals is not vars(threading):
-                left = 0
-        if left <= 0:
-            sys.setprofile(None)
-        if _COPIES_LOCALS:
-            # Python 3.10 writes its copy of the variables back, over what another thread has assigned since the copy.
-            frame.f_locals  # noqa: B018
-
-    return watch
-
-
-def _has_stand_in() -> bool:
-    try:
-        return type(asyncio.get_event_loop()) is _StandIn
-    except RuntimeError:
+def _uses_loop_unnoticed(function: Any, args: tuple[Any, ...], depth: int = 0) -> bool:
+    """Whether the function has to borrow the loop in advance, because its use would not pass through the stand-in."""
+    while type(function) in (functools.partial, MethodType):
+        is_method = type(function) is MethodType
+        args = (*((function.__self__,) if is_method else function.args), *args)
+        function = function.__func__ if is_method else function.func
+    if type(function) is not FunctionType or inspect.iscoroutinefunction(function):
         return False
+    if _is_asyncio(function):
+        return depth == 0 and function.__name__ in _USE_LOOP
+    code = function.__code__
+    # A helper with a `try` may only test for a running loop.
+    if not _RUN_LOOP.isdisjoint(code.co_names) or (depth > 0 and flow_of(code).has_handlers):
+        return False
+    values = [*args, *_values_in(function)]
+    names = _NEED_LOOP if depth > 0 else _USE_LOOP
+    is_named = not names.isdisjoint((*code.co_names, *code.co_freevars))
+    if is_named and ("asyncio" in code.co_names or any(map(_is_asyncio, values))):
+        return True
+    helpers = (helper for value in values for helper in _helpers_in(value, code.co_names))
+    return depth < _MAX_DEPTH and any(_uses_loop_unnoticed(helper, (), depth + 1) for helper in helpers)
 
 
-def _is_test(frame: FrameType) -> bool:
-    """Whether the caller of get_running_loop() is prepared for its RuntimeError, as Django is.
-
-    An `except Exception` in the step's own function is about the step's work, and so does not count.
-    """
-    while (caller := frame.f_back) is not None and frame.f_code is not call_with_loop.__code__:
-        is_own = caller.f_code is call_with_loop.__code__
-        if targets := _handlers_at(frame.f_code, frame.f_lasti):
-            classes = {*_classes_in(frame), *([BaseException] if "POP_TOP" in targets else [])}
-            if RuntimeError in classes or (not is_own and not classes.isdisjoint(RuntimeError.__mro__[:-1])):
-                return True
-        frame = caller
-    return False
+def _values_in(function: FunctionType) -> Iterator[Any]:
+    yield from (function.__globals__[name] for name in function.__code__.co_names if name in function.__globals__)
+    for cell in function.__closure__ or ():
+        try:
+            yield cell.cell_contents
+        except ValueError:
+            continue
 
 
-def _classes_in(frame: FrameType) -> Iterator[type]:
-    for name in frame.f_code.co_names:
-        value = frame.f_globals.get(name, frame.f_builtins.get(name))
-        yield from (one for one in (value if type(value) is tuple else (value,)) if type(one) is type)
+def _helpers_in(value: Any, names: tuple[str, ...]) -> Iterator[Any]:
+    if type(value) in (FunctionType, MethodType, functools.partial):
+        yield value
+    else:
+        members = vars(value if type(value) is ModuleType else type(value))
+        found = (members[name] for name in names if type(members.get(name)) is FunctionType)
+        yield from (one if type(value) is ModuleType else MethodType(one, value) for one in found if value is not None)
 
 
-@cached_by_code
-def _handlers_at(code: CodeType, offset: int) -> frozenset[str]:
-    """The first operation of each `except`, `finally` and `with` around this place. A bare `except` has POP_TOP."""
-    bytecode = dis.Bytecode(code)
-    operations = [one for one in bytecode if one.opname != "PUSH_EXC_INFO"]
-    ranges = [(one.start, one.end, one.target) for one in getattr(bytecode, "exception_entries", ())]
-    # Python 3.10 has instructions in place of an exception table.
-    ranges += [(one.offset, one.argval, one.argval) for one in operations if one.opname in _BLOCKS]
-    places = [offset]
-    for place in places:
-        places += {target for start, end, target in ranges if start <= place < end}.difference(places)
-    return frozenset(next(one.opname for one in operations if one.offset >= target) for target in places[1:])
+def _is_asyncio(value: Any) -> bool:
+    if type(value) is ModuleType:
+        return value is asyncio
+    is_named = type(value) is FunctionType or value is asyncio.get_running_loop
+    module = str((value if is_named else type(value)).__module__)
+    return module.partition(".")[0] in ("asyncio", "_asyncio") or issubclass(type(value), asyncio.AbstractEventLoop)

@@ -43,37 +43,14 @@ class Quiet:
 TimerListener = Callable[[asyncio.Handle, float, contextvars.Context | None], None]
 """Takes a timer, its time on the loop's clock, and its context unless that is the current one."""
 
-Wrapper = Callable[[Callable[..., Any]], Callable[..., Any]]
-
-_wrapped: Counter[tuple[asyncio.AbstractEventLoop, str]] = Counter()
+_watchers: Counter[asyncio.AbstractEventLoop] = Counter()
 
 
 @contextlib.contextmanager
-def wrapping(loop: asyncio.AbstractEventLoop, wrappers: dict[str, Wrapper]) -> Iterator[None]:
-    """Wraps methods of this loop object, unless another library has. Workers on one loop share the first wrappers."""
-    members = getattr(loop, "__dict__", None)
-    if members is None or any(name in members and (loop, name) not in _wrapped for name in wrappers):
-        yield
-        return
-    for name, wrap in wrappers.items():
-        if (loop, name) not in _wrapped:
-            members[name] = wrap(getattr(loop, name))
-        _wrapped[loop, name] += 1
-    try:
-        yield
-    finally:
-        for name in wrappers:
-            _wrapped[loop, name] -= 1
-            if _wrapped[loop, name] == 0:
-                del _wrapped[loop, name], members[name]
+def watching_timers(loop: asyncio.AbstractEventLoop, listener: TimerListener) -> Iterator[None]:
+    """Reports each new timer, by wrapping methods of this loop object. Workers on one loop share the first listener."""
 
-
-def watching_timers(
-    loop: asyncio.AbstractEventLoop, listener: TimerListener
-) -> contextlib.AbstractContextManager[None]:
-    """Reports each new timer."""
-
-    def watched(start: Callable[..., asyncio.Handle], is_delay: bool = False) -> Callable[..., asyncio.Handle]:
+    def watched(start: Callable[..., asyncio.Handle], is_delay: bool) -> Callable[..., asyncio.Handle]:
         def start_timer(time: float, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
             timer = start(time, callback, *args, context=context)
             listener(timer, loop.time() + time if is_delay else time, context)
@@ -82,13 +59,26 @@ def watching_timers(
         return start_timer
 
     # In asyncio, call_later() calls call_at().
-    if isinstance(loop, asyncio.BaseEventLoop):
-        return wrapping(loop, {"call_at": watched})
-    return wrapping(loop, {"call_at": watched, "call_later": lambda start: watched(start, is_delay=True)})
+    names = ("call_at",) if isinstance(loop, asyncio.BaseEventLoop) else ("call_at", "call_later")
+    members = getattr(loop, "__dict__", None)
+    if members is None or (loop not in _watchers and not members.keys().isdisjoint(names)):
+        yield
+        return
+    if loop not in _watchers:
+        members.update({name: watched(getattr(loop, name), name == "call_later") for name in names})
+    _watchers[loop] += 1
+    try:
+        yield
+    finally:
+        _watchers[loop] -= 1
+        if _watchers[loop] == 0:
+            del _watchers[loop]
+            for name in names:
+                del members[name]
 
 
 def are_timers_watched(loop: asyncio.AbstractEventLoop) -> bool:
-    return (loop, "call_at") in _wrapped
+    return loop in _watchers
 
 
 def has_random_start(task: asyncio.Task[Any] | None) -> bool:

@@ -1,6 +1,5 @@
 """The threads in which a worker runs plain functions."""
 
-import asyncio
 import contextlib
 import contextvars
 import queue
@@ -8,7 +7,6 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from ._borrowed_loop import lending
 from ._databases import release_between_functions
 
 # Idle threads beyond this number end after a while.
@@ -29,7 +27,6 @@ class Threads:
         self._idle: list[queue.SimpleQueue[_Task | None]] = []
         self._lock = threading.Lock()
         self._is_closed = False
-        self._lending = contextlib.ExitStack()
 
     def run(self, context: contextvars.Context, function: Callable[[], Any], done: Outcome) -> None:
         """Calls the function in a thread. That thread is free again when it calls `done(value, error)`."""
@@ -45,13 +42,10 @@ class Threads:
         inbox.put((context, function, done))
 
     def __enter__(self) -> None:
-        """Call on the event loop that the threads may borrow."""
-        self._lending.enter_context(lending(asyncio.get_running_loop()))
         self._is_closed = False
 
     def __exit__(self, *_: object) -> None:
         """Ends each thread once it is idle."""
-        self._lending.close()
         with self._lock:
             self._is_closed = True
             while self._idle:
