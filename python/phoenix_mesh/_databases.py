@@ -18,8 +18,20 @@ from ._channel import log
 _QUERY = re.compile(r"[\s(]*(select|with|values)\b", re.IGNORECASE)
 _CHANGE = re.compile(r"\s*(insert|update|delete|merge|savepoint|release|rollback|set local)\b", re.IGNORECASE)
 # These also find the row locks of a query.
-_WRITES = re.compile(r"\b(insert|update|delete|merge|share|into|set_config|\w*advisory\w*)\b", re.IGNORECASE)
-_SESSION_STATE = re.compile(r"\b(set_config|pg_(try_)?advisory_lock\w*|get_lock|into\s+temp\w*)\b", re.IGNORECASE)
+_WRITES = re.compile(r"\b(insert|update|delete|merge|share|into)\b", re.IGNORECASE)
+_TEMPORARY = re.compile(r"\binto\s+temp", re.IGNORECASE)
+# A word before a parenthesis, unless it is a table. Any other function may write, lock or change a setting.
+_CALL = re.compile(r'\binto\s+[\w."]+|(\w+)"?\s*\(', re.IGNORECASE)
+_HARMLESS_CALL = re.compile(
+    "all|and|any|as|between|by|conflict|else|except|exists|filter|from|having|in|intersect|join|lateral|like|not|on|or|"
+    "over|returning|select|set|then|union|using|values|when|where|abs|array_agg|avg|cast|coalesce|concat|count|"
+    "date_trunc|extract|greatest|least|length|lower|max|min|now|nullif|numeric|round|row_number|sum|unnest|upper|varchar",
+    re.IGNORECASE,
+)
+
+
+def _may_change_session(sql: str) -> bool:
+    return bool(_TEMPORARY.search(sql)) or any(one and not _HARMLESS_CALL.fullmatch(one) for one in _CALL.findall(sql))
 
 
 class _DjangoConnection:
@@ -31,7 +43,7 @@ class _DjangoConnection:
         self._cursors = weakref.WeakSet[Any]()
         connect, create_cursor = wrapper.connect, wrapper.create_cursor
 
-        def connect_anew() -> None:
+        def reconnect() -> None:
             connect()
             # The next connection gets the same setup.
             self._has_state = False
@@ -41,11 +53,11 @@ class _DjangoConnection:
             self._cursors.add(cursor := create_cursor(*args, **options))
             return cursor
 
-        wrapper.connect, wrapper.create_cursor = connect_anew, create_known_cursor
+        wrapper.connect, wrapper.create_cursor = reconnect, create_known_cursor
         wrapper.execute_wrappers.insert(0, self._execute)
 
     def _execute(self, execute: Callable[..., Any], sql: Any, *args: Any) -> Any:
-        is_plain = isinstance(sql, str) and (_QUERY.match(sql) or _CHANGE.match(sql)) and not _SESSION_STATE.search(sql)
+        is_plain = isinstance(sql, str) and (_QUERY.match(sql) or _CHANGE.match(sql)) and not _may_change_session(sql)
         self._has_state |= not is_plain
         return execute(sql, *args)
 
@@ -58,7 +70,7 @@ class _DjangoConnection:
         elif _is_any_open(self._cursors):
             _warn_of_pin(wrapper.alias, "an open cursor")
         elif self._has_state:
-            _warn_of_pin(wrapper.alias, "a setting, lock or table of its session")
+            _warn_of_pin(wrapper.alias, "run a statement or function that may have left state")
         else:
             wrapper.close()
 
@@ -81,7 +93,7 @@ class _AlchemySession:
         sys.modules["sqlalchemy.event"].listen(connection, "before_cursor_execute", self._execute)
 
     def _execute(self, _connection: Any, cursor: Any, sql: str, _parameters: Any, context: Any, _many: bool) -> None:
-        self._has_written |= not _QUERY.match(sql) or bool(_WRITES.search(sql) or _SESSION_STATE.search(sql))
+        self._has_written |= not _QUERY.match(sql) or bool(_WRITES.search(sql)) or _may_change_session(sql)
         if context is not None and context.execution_options.get("stream_results"):
             self._streams.append(cursor)
 

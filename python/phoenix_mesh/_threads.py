@@ -1,6 +1,5 @@
 """The threads in which a worker runs plain functions."""
 
-import contextlib
 import contextvars
 import queue
 import threading

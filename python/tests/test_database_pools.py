@@ -219,6 +219,8 @@ def test_a_parent_keeps_a_transaction_of_sqlalchemy_that_has_state(
         "statement": lambda: session.execute(sqlalchemy.text("update notes set text = 'changed'")),
         "row lock": lambda: session.scalars(notes.with_for_update()).all(),
         "setting": lambda: session.scalar(sqlalchemy.text("select set_config('app.tenant', 'a', true)")),
+        "function": lambda: session.scalar(sqlalchemy.text("select nextval('notes_id_seq')")),
+        "after a count": lambda: session.query(Note).filter(Note.id.in_([1, 2])).count(),
         "snapshot": lambda: session.connection(execution_options={"isolation_level": "REPEATABLE READ"}),
         "stream": lambda: session.scalars(notes.execution_options(yield_per=1)),
         "after a commit": lambda: (session.add(Note()), session.commit(), session.scalars(notes).all()),

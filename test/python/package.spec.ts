@@ -14,7 +14,7 @@ const PYTEST = ['pytest', '-q', '-rs', '--tb=short', '-p', 'no:cacheprovider']
 /** CI has every optional library, so a skipped test is a fault there. */
 const ALL_PASSED = process.env['CI'] ? /^\d+ passed(?!.*skipped)/m : /^\d+ passed/m
 /** The tests of code that reads annotations, bytecode or asyncio's state, and one run of a whole worker. */
-const VERSION_SENSITIVE = ['annotations', 'cancellations', 'closures', 'manual']
+const VERSION_SENSITIVE = ['annotations', 'cancellations', 'closures', 'manual', 'threads']
 
 /** Resolves with the standard output. A failure has all output in its message. */
 function run(program: string, args: string[], cwd: string): Promise<string> {
@@ -49,7 +49,7 @@ function copyPackage(folder: string): Promise<void> {
 }
 
 needs('package-python').describe('the Python package', function () {
-  this.timeout(1_200_000)
+  this.timeout(1_800_000)
 
   it('passes ruff [fast]', async () => {
     assert.match(await tool('ruff', 'check', '--no-cache'), /^All checks passed/)
