@@ -131,6 +131,41 @@ def test_requests_do_not_notice_that_the_workers_gateway_is_deployed(
     assert list(proxy.channels.values()) == [other.url]
 
 
+@pytest.mark.parametrize("kind", ["request", "stream"])
+def test_a_draining_gateway_waits_for_a_long_call_of_a_worker_that_has_moved(
+    pool: Pool, proxy: Proxy, cluster: Cluster, caplog: pytest.LogCaptureFixture, kind: str
+) -> None:
+    has_begun = threading.Event()
+
+    async def request(_: None, job: AsyncJob) -> str:
+        has_begun.set()
+        await asyncio.to_thread(until, "the move", lambda: list(proxy.channels.values()) == [other.url])
+        # The gateway keeps the instance of a worker that has left for a second.
+        await asyncio.sleep(3)
+        return "late"
+
+    async def stream(_: None, job: AsyncJob) -> AsyncIterator[str]:
+        yield "early"
+        yield await request(None, job)
+
+    def deploy() -> None:
+        assert has_begun.wait(PATIENCE_SECONDS)
+        cluster.stop(old)
+
+    pool.start(request if kind == "request" else stream)
+    serving(caplog, 1)
+    [url] = proxy.channels.values()
+    old, other = sorted(cluster.gateways, key=lambda gateway: gateway.url != url)
+    with Mesh(other.url) as mesh, ThreadPoolExecutor() as threads:
+        until("the agent", lambda: pool.agent in pool.http.get(f"{other.url}/agents").json()["agents"])
+        stopped = threads.submit(deploy)
+        if kind == "request":
+            assert mesh.request(pool.agent, type="run") == "late"
+        else:
+            assert list(mesh.stream(pool.agent, type="run")) == ["early", "late"]
+        stopped.result()
+
+
 def test_falls_back_to_the_routes_and_returns(
     pool: Pool, proxy: Proxy, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -156,10 +156,9 @@ export class HttpHandler {
   }
 
   /** Event streams and long polls may never end, so a drain does not wait for them. */
-  drain(): Promise<void> {
+  async drain(): Promise<void> {
     this.#listing.withdraw()
-    this.#workers.drain()
-    return this.#calls.drain()
+    await Promise.all([this.#workers.drain(), this.#calls.drain()])
   }
 
   handOver(): Promise<void> | undefined {
@@ -185,6 +184,7 @@ export class HttpHandler {
     if (!METHODS[route.kind].includes(exchange.method)) return this.#answerOtherMethod(exchange, route)
     if (route.kind === 'health') {
       this.#calls.assertAccepting()
+      this.#workers.assertStaying()
       return this.#components.joinGate.check().then(() => exchange.answer(200, JSON_BODY, '{"status":"ok"}'))
     }
     return this.#admit(exchange, (caller) =>

@@ -252,6 +252,11 @@ export class WorkerPool implements ExternalSlots, AssignmentHost, JudgedWorker {
     this.watchIdle()
   }
 
+  /** Whether a worker has an assignment that no other gateway can take over. */
+  get hasUnmovableWork(): boolean {
+    return this.#leased.values().some(({ run, isInterrupted }) => run === undefined && !isInterrupted)
+  }
+
   /** Answers the waiting pulls with 204. */
   dismiss(): void {
     for (const pull of this.#pulls.values().drop(this.#unassigned.size)) if (pull.end !== undefined) this.#end(pull)

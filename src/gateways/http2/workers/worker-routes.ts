@@ -84,7 +84,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
   async openChannel(exchange: HttpExchange, caller: string, agent: string): Promise<void> {
     this.checkHost(caller, agent)
     if (!(exchange instanceof UpgradeExchange)) return refuse(exchange, usageProblem(426, NO_UPGRADE))
-    this.#assertStaying()
+    this.assertStaying()
     await exchange.accept(MAX_MESSAGE_BYTES, (opened) => {
       const socket = this.serveChannel(opened, caller, agent)
       const expiry = exchange.scheduleExpiry?.(() => socket.close())
@@ -108,12 +108,12 @@ export class WorkerRoutes implements AssignmentRouterHost {
     return socket
   }
 
-  #assertStaying(): void {
+  assertStaying(): void {
     if (this.isLeaving) throw new MeshError('ERR_OVERLOADED', 'The node is draining. Connect to another gateway.')
   }
 
   #poolOfChannel(caller: string, agent: string, hello: Hello, socket: WorkerSocket): WorkerPool {
-    this.#assertStaying()
+    this.assertStaying()
     const pool = this.#poolOf(caller, specOfChannel(agent, hello), hello)
     pool.connect(socket)
     return pool
@@ -211,8 +211,11 @@ export class WorkerRoutes implements AssignmentRouterHost {
     })()
   }
 
-  drain(): void {
+  /** Resolves once the requests and plain messages have ended. The node no longer sees those of a retired pool. */
+  async drain(): Promise<void> {
     for (const pool of this.#pools.values()) pool.dismiss()
+    while (!this.#stopped && this.#openPools.values().some((pool) => pool.hasUnmovableWork))
+      await sleep(this.#components.clock, HAND_OVER_POLL_MS)
   }
 
   stop(): void {

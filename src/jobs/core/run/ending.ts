@@ -225,7 +225,7 @@ export class Ending {
   #reportLosses(calls: readonly Call[], { kind }: Abort): void {
     const run = this.#run
     const running = calls.filter(({ isRunning, standing }) => isRunning && standing === 'counts')
-    if (kind === 'stopped')
+    if (kind === 'stopped' && !run.facts.adapter.mayChangeNode)
       run.reportLoss(
         running,
         'was aborted, because it outlasted the stop of its worker. Raise the drain timeout.',
