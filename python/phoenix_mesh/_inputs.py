@@ -5,7 +5,7 @@ import dataclasses
 import functools
 import hashlib
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterator, Sized
 from datetime import date
 from decimal import Decimal
 from enum import Enum
@@ -15,6 +15,7 @@ from uuid import UUID
 
 from ._closures import Closure
 from ._data import is_model
+from ._subclasses import state_of
 
 _MAX_VALUES = 256
 _MAX_ITEMS = 16
@@ -26,6 +27,8 @@ def digest_of_inputs(closure: Closure) -> str | None:
     """It covers the data in the function's arguments, variables and defaults, and is equal in every process."""
     with contextlib.suppress(Exception):
         function, args = closure.bound()
+        # Outside the arguments, a plain object is more likely a client, whose state differs between attempts.
+        args = tuple(_members_of(one) or one for one in args)
         texts = (text for value in (*args, *_inputs_of(function)) for text in _texts_of(value, _MAX_DEPTH))
         if joined := "\0".join(itertools.islice(texts, _MAX_VALUES)):
             return hashlib.sha256(joined.encode(errors="replace")).hexdigest()[:32]
@@ -43,14 +46,19 @@ def _inputs_of(function: Any) -> Iterator[Any]:
             yield cell.cell_contents
 
 
+def _members_of(value: Any) -> dict[str, Any]:
+    """An object's attributes, also those in slots. No code of its class runs."""
+    is_object = type(value).__module__ != "builtins" and not isinstance(value, type | Enum | PurePath | UUID | Sized)
+    return state_of(value) if is_object or dataclasses.is_dataclass(value) or is_model(type(value)) else {}
+
+
 def _texts_of(value: Any, depth: int) -> Iterator[str]:
     if isinstance(value, str | bytes):
         yield f"{len(value)} {value[:_END_CHARS]!r} {value[-_END_CHARS:]!r}"
     elif isinstance(value, int | float | date | Decimal | UUID | PurePath | Enum):
         yield str(value)
     elif depth > 0:
-        is_record = is_model(type(value)) or (dataclasses.is_dataclass(value) and hasattr(value, "__dict__"))
-        members = vars(value) if is_record else value
+        members = _members_of(value) if is_model(type(value)) or dataclasses.is_dataclass(value) else value
         items = members.values() if isinstance(members, dict) else members if isinstance(members, list | tuple) else ()
         for item in itertools.islice(items, _MAX_ITEMS):
             yield from _texts_of(item, depth - 1)

@@ -288,6 +288,52 @@ def test_steps_keep_their_values_when_a_retry_renumbers_them(pool: Pool, extra: 
     assert undone == ["c", "b", "a"]
 
 
+def test_steps_behind_a_semaphore_run_once_despite_a_retry(pool: Pool) -> None:
+    paid: deque[str] = deque()
+
+    def pay(name: str) -> str:
+        paid.append(name)
+        if len(paid) == 1:
+            raise Busy()
+        return name
+
+    async def handler(_: None, job: AsyncJob) -> list[Any]:
+        permits = asyncio.Semaphore(1)
+
+        async def one(name: str) -> str:
+            async with permits:
+                return await job.step("pay", pay, name)
+
+        outcomes = await asyncio.gather(*map(one, "abc"), return_exceptions=True)
+        if isinstance(outcomes[0], Busy):
+            raise outcomes[0]
+        return outcomes
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == ["a", "b", "c"]
+    assert list(paid) == ["a", "b", "c", "a"]
+
+
+@dataclass(slots=True)
+class SlottedItem:
+    name: str
+
+
+class PlainItem:
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+
+@pytest.mark.parametrize("kind", [SlottedItem, PlainItem])
+def test_any_argument_shows_that_steps_have_changed_places(pool: Pool, kind: Any) -> None:
+    def handler(_: None, job: Job) -> Any:
+        names = [job.step("ask", lambda one: one.name, kind(name)) for name in ("ab" if job.attempt == 1 else "ba")]
+        return job.postpone(0) if job.attempt == 1 else names
+
+    pool.start(handler)
+    assert "another order" in pool.finished(pool.submit())["error"]["message"]
+
+
 def test_a_step_whose_inputs_include_the_time_runs_once_despite_a_retry(pool: Pool) -> None:
     paid: list[str] = []
 

@@ -184,7 +184,7 @@ export class Admission {
     const { journal, facts } = this.#run
     // The steps within an outer step that was undone must run again.
     const isNamesake = kind === 'step' && spec.sharesName && !facts.adapter.callsByName && !spec.path.includes(']@')
-    return journal.earlierKey(spec.name, seen) ?? (isNamesake ? journal.namesakeKey(spec.name) : undefined)
+    return journal.earlierKey(spec.name, seen) ?? (isNamesake ? journal.namesakeKey(spec.name, spec.inputs) : undefined)
   }
 
   /** Adds a hold for each stored race of the call's scope, once. */

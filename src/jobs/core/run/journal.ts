@@ -316,12 +316,18 @@ export class Journal {
   /**
    * The key that the step with this numbered name had in an earlier attempt. Its path shows whether it began before or
    * after the error of a namesake, which timing may decide. Unless a retry has come between, it is the same step.
+   * After a retry, it is the same step if it has the same `inputs`, and those tell it from the failed ones.
    */
-  namesakeKey(name: string): string | undefined {
+  namesakeKey(name: string, inputs: Uint8Array | undefined): string | undefined {
     const entry = this.#numbered.get(name)
-    if (entry === undefined || entry.isChild || this.#called.has(entry.key) || this.mayBeAbandoned(entry))
-      return undefined
-    return this.#errors.get(seriesOf(name))?.some(counts) ? entry.key : undefined
+    const errors = this.#errors.get(seriesOf(name))
+    if (entry === undefined || errors === undefined || entry.isChild || this.#called.has(entry.key)) return undefined
+    if (!this.mayBeAbandoned(entry)) return errors.some(counts) ? entry.key : undefined
+    const hasInputs = ({ details }: Entry): boolean =>
+      inputs !== undefined && Buffer.compare(details.digest, inputs) === 0
+    return hasInputs(entry) && !errors.some((error) => error.key !== entry.key && hasInputs(error))
+      ? entry.key
+      : undefined
   }
 
   /** How often the step has run and been undone before its current run. An undo still sees the run that it undoes. */
