@@ -192,6 +192,8 @@ class Attempt:
         self._waiter: asyncio.Future[None] | None = None
         """Resolved when the last frame ends, or if `_awaits_threads`, when the threads have reacted."""
         self._awaits_threads = False
+        self.has_hooks = False
+        """A hook may have given the handler's thread a session, which its steps must share."""
 
     @functools.cached_property
     def is_job(self) -> bool:
@@ -505,7 +507,7 @@ class Attempt:
             frame.timer = self.loop.call_later(_OVERDUE_SECONDS / 10, self._leave_thread, frame, call)
         elif not self.is_job:
             problem = f"Step {call.members['name']!r} took longer than its timeout of {call.members['timeout']} ms"
-            error = MeshTimeout("ERR_TIMEOUT", f"{problem}, and still holds the thread of its handler's transaction.")
+            error = MeshTimeout("ERR_TIMEOUT", f"{problem}, and still holds the thread of its handler.")
             self._abandon_threads()
             self._abandon(self.root, self._describe(self.root, error))
         else:

@@ -21,7 +21,6 @@ from ._attempt import FRAME, Attempt, Call, Event, Frame, Interrupted, Unstorabl
 from ._borrowed_loop import call_with_loop
 from ._channel import data_in, data_member
 from ._data import to_plain
-from ._databases import following
 from ._handlers import Handler
 from ._threads import Threads
 from ._traces import continued
@@ -68,6 +67,7 @@ def step_value(event: Event) -> Any:
 
 def start_frame(frame: Frame, event: Event, handler: Handler, job: Any) -> None:
     attempt, call, hosted = frame.attempt, frame.call, cast(HostedHandler, handler)
+    attempt.has_hooks = bool(hosted.hooks)
     if call is not None and call.inbox is not None and not call.has_own_thread and not frame.is_undo:
         return call.inbox.put(frame)
     context = call.context.copy() if call else contextvars.copy_context()
@@ -85,8 +85,7 @@ def _hooked(handler: HostedHandler, job: Any, function: Callable[..., Any], *arg
         return function(*args)
     with _Hooked() as stack:
         for hook in handler.hooks:
-            if (value := stack.enter_context(hook(job))) is not None:
-                stack.enter_context(following(value))
+            stack.enter_context(hook(job))
         return function(*args)
 
 

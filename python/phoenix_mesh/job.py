@@ -20,7 +20,7 @@ from ._callers import Callers
 from ._channel import data_in, log
 from ._closures import Closure, Results
 from ._data import from_plain
-from ._databases import is_bound_to_thread, release_before_wait
+from ._databases import has_transaction, release_before_wait
 from ._frames import plain_member, run_step_here, step_value
 from ._http import ChildOptions, Duration, check_options, milliseconds, query_of
 from ._inputs import digest_of_inputs
@@ -366,7 +366,7 @@ class Job(_JobBase):
             release_before_wait()
         # Only a job can be replayed in another thread if the function does not give this one back.
         elif "timeout" in call.members and not self._attempt.is_job:
-            call.has_own_thread = not is_bound_to_thread()
+            call.has_own_thread = not (self._attempt.has_hooks or has_transaction())
         call.inbox = queue.SimpleQueue()
         self._attempt.soon(self._attempt.begin, call)
         while isinstance(received := call.inbox.get(), Frame):

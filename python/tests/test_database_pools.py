@@ -5,20 +5,19 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from cluster import PATIENCE_SECONDS, Proxy, until
-from test_threads import serving
 from workers import Pool
 
-from phoenix_mesh import Job, Mesh, MeshError, Worker
+from phoenix_mesh import Mesh, MeshError
 
 __test__ = importlib.util.find_spec("psycopg_pool") is not None
 if __test__:
-    psycopg, sqlalchemy, orm = map(importlib.import_module, ("psycopg", "sqlalchemy", "sqlalchemy.orm"))
+    psycopg = importlib.import_module("psycopg")
 
 PARENTS = 20
 
@@ -49,6 +48,7 @@ import sys, threading
 import django
 from django.conf import settings
 from django.db import connection, models, transaction
+from django.db.models.functions import Now
 from phoenix_mesh import Worker
 
 database = {"ENGINE": "django.db.backends.postgresql", "HOST": sys.argv[2], "USER": "test", "NAME": "postgres"}
@@ -91,14 +91,20 @@ def pinned(data, job):
         transaction.set_rollback(True)
     kept["after the transaction"] = is_kept() or Note.objects.filter(id=note.id).exists()
     kept["iterator"] = all([is_kept() for _ in Note.objects.filter(id__lt=3).iterator(chunk_size=1)])
-    with connection.cursor():
-        kept["cursor"] = is_kept()
-    kept["after the cursors"] = is_kept()
-    for sql in ("set app.tenant = 'a'", "select pg_advisory_lock(1)", "create temporary table own (n int)"):
-        ask(sql)
-        kept[sql] = is_kept()
+    kept["after the iterator"] = is_kept()
+    uses = {
+        "setting": lambda: ask("set app.tenant = 'a'"),
+        "function": lambda: connection.cursor().callproc("pg_advisory_lock", [1]),
+        "driver": lambda: connection.connection.execute("select 1").close(),
+        "raw query": lambda: list(Note.objects.raw("select id, set_config('app.tenant', 'a', false) from notes")),
+        "after functions of the ORM": lambda: list(Note.objects.annotate(at=Now()).order_by("?")),
+    }
+    for name, use in uses.items():
+        Note.objects.count()
+        use()
+        kept[name] = is_kept()
         connection.close()
-    ask("select 1")
+    Note.objects.count()
     job.sleep("pause", 0)
     kept["after a sleep"] = connection.connection is not None
     return kept
@@ -144,100 +150,3 @@ def test_a_step_with_a_timeout_stays_in_the_transaction_of_a_request(pool: Pool,
         with pytest.raises(MeshError, match="still holds the thread"):
             mesh.request(pool.agent, True, type="timed", timeout=PATIENCE_SECONDS)
         assert mesh.request(pool.agent, False, type="timed", timeout=PATIENCE_SECONDS) is True
-
-
-class Note:
-    id: Any
-    text: Any
-
-
-if __test__:
-    orm.registry().map_imperatively(
-        Note,
-        sqlalchemy.Table(
-            "notes",
-            sqlalchemy.MetaData(),
-            sqlalchemy.Column("id", sqlalchemy.Integer, primary_key=True),
-            sqlalchemy.Column("text", sqlalchemy.Text),
-        ),
-    )
-
-
-@pytest.fixture
-def session(database: str) -> Iterator[Any]:
-    url = f"postgresql+psycopg://test@/postgres?host={database}"
-    engine = sqlalchemy.create_engine(url, pool_size=4, max_overflow=0)
-    yield orm.scoped_session(orm.sessionmaker(engine))
-    engine.dispose()
-
-
-@pytest.fixture
-def worker(pool: Pool, proxy: Proxy, session: Any) -> Worker:
-    worker = Worker(pool.agent, url=proxy.url)
-
-    @worker.around
-    def remove_session(_: object) -> Iterator[Any]:
-        try:
-            yield session
-        finally:
-            session.remove()
-
-    return worker
-
-
-def test_waiting_parents_share_the_pool_of_sqlalchemy(pool: Pool, worker: Worker, session: Any) -> None:
-    started: list[str] = []
-
-    @worker.handler
-    def read(_: None, job: Job) -> Any:
-        if len(started) < PARENTS:
-            job.postpone(0.05)
-        return session.get(Note, 1).text
-
-    @worker.handler
-    def run(_: None, job: Job) -> list[Any]:
-        note = session.get(Note, 1)
-        started.append(job.id)
-        texts = [job.child(name, pool.agent, type="read") + session.get(Note, 2).text for name in "ab"]
-        return [note in session, vars(note)["text"], *texts]
-
-    with serving(worker):
-        ids = [pool.submit(maxRetries=0) for _ in range(PARENTS)]
-        assert [pool.result(id) for id in ids] == [[True, "first", "firstsecond", "firstsecond"]] * PARENTS
-
-
-def test_a_parent_keeps_a_transaction_of_sqlalchemy_that_has_state(
-    pool: Pool, worker: Worker, session: Any, caplog: pytest.LogCaptureFixture
-) -> None:
-    notes = sqlalchemy.select(Note)
-    uses: dict[str, Callable[[], Any]] = {
-        "explicit": lambda: (session.begin(), session.scalars(notes).all()),
-        "savepoint": lambda: (session.begin_nested(), session.scalars(notes).all()),
-        "pending": lambda: (session.scalars(notes).all(), session.add(Note())),
-        "changed": lambda: setattr(session.get(Note, 1), "text", "changed"),
-        "flushed": lambda: (session.add(Note()), session.flush()),
-        "statement": lambda: session.execute(sqlalchemy.text("update notes set text = 'changed'")),
-        "row lock": lambda: session.scalars(notes.with_for_update()).all(),
-        "setting": lambda: session.scalar(sqlalchemy.text("select set_config('app.tenant', 'a', true)")),
-        "function": lambda: session.scalar(sqlalchemy.text("select nextval('notes_id_seq')")),
-        "after a count": lambda: session.query(Note).filter(Note.id.in_([1, 2])).count(),
-        "snapshot": lambda: session.connection(execution_options={"isolation_level": "REPEATABLE READ"}),
-        "stream": lambda: session.scalars(notes.execution_options(yield_per=1)),
-        "after a commit": lambda: (session.add(Note()), session.commit(), session.scalars(notes).all()),
-    }
-
-    @worker.handler
-    def run(_: None, job: Job) -> dict[str, bool]:
-        kept = {}
-        for name, use in uses.items():
-            held = use()
-            job.sleep(name, 0)
-            kept[name] = session().in_transaction()
-            if name == "stream":
-                held.close()
-            session.rollback()
-        return kept
-
-    with serving(worker):
-        assert pool.result(pool.submit(maxRetries=0)) == {name: not name.startswith("after") for name in uses}
-    assert sum("has an open transaction" in one for one in caplog.messages) == 1

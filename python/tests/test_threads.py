@@ -95,6 +95,23 @@ def test_a_function_that_needs_the_loop_unnoticed_gets_advice(pool: Pool) -> Non
     assert "Make it an `async def`" in pool.finished(pool.submit(maxRetries=0))["error"]["message"]
 
 
+def test_a_step_with_a_timeout_shares_what_a_hook_has_given_to_a_request(pool: Pool, proxy: Proxy) -> None:
+    worker, local = Worker(pool.agent, url=proxy.url), threading.local()
+
+    @worker.around
+    def open_session(_: object) -> Iterator[None]:
+        local.session = object()
+        yield
+
+    @worker.handler
+    def run(_: None, job: Job) -> bool:
+        return job.step("ask", lambda: id(local.session), timeout=60) == id(local.session)
+
+    with serving(worker), Mesh(proxy.url) as mesh:
+        assert pool.result(pool.submit()) is True
+        assert mesh.request(pool.agent, type="run") is True
+
+
 def test_a_plain_function_blocks_nothing_whatever_it_names(pool: Pool) -> None:
     barrier = threading.Barrier(4, timeout=30)
 
