@@ -4,24 +4,38 @@ import dis
 import functools
 import inspect
 import re
+import time
+from datetime import date, datetime
 from enum import Enum
 from typing import Any
 
 _CACHE = re.compile(r"_*(\w+_)?cache|_*cached_\w+")
+_DAY_SECONDS = 86_400
 _PROVIDERS = ("openai", "anthropic", "langchain_core", "litellm")
 
 
 def is_live(value: Any) -> bool:
-    """Whether no copy could be equal to the value, as for a lock, a client or a function."""
+    """Whether the value is a tool instead of data, as a lock, a client, a function or a compiled pattern is."""
     if value is None or isinstance(value, Enum) or hasattr(type(value), "__dataclass_fields__"):
         return False
     kind: Any = type(value)
-    return callable(value) or kind.__eq__ is object.__eq__
+    return callable(value) or kind is re.Pattern or kind.__eq__ is object.__eq__
 
 
 def is_reply(kind: type) -> bool:
     """A provider's client builds its replies without validation, and keeps its own records in their attributes."""
     return kind.__module__.partition(".")[0] in _PROVIDERS
+
+
+def is_clock_reading(value: Any) -> bool:
+    """Whether this is about the current time or date. Two readings of a coarse clock would pass for a constant."""
+    now = time.time()
+    if type(value) in (int, float):
+        return any(abs(value / unit - now) < _DAY_SECONDS for unit in (1, 1000))
+    if isinstance(value, date | str):
+        days = (datetime.fromtimestamp(now + offset).date().isoformat() for offset in (-_DAY_SECONDS, 0, _DAY_SECONDS))
+        return str(value).startswith(tuple(days))
+    return False
 
 
 @functools.lru_cache(maxsize=1024)

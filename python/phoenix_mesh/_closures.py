@@ -157,7 +157,8 @@ class Closure:
         if not self._variables and not self._globals:
             return self._function, self._args
         for owner, variable, frame, _ in self._held:
-            if frame is not None and variable.value is not _UNSET and _content(variable.cell) is not variable.value:
+            has_changed = variable.value is not _UNSET and _content(variable.cell) is not variable.value
+            if frame is not None and has_changed and is_certain(owner):
                 raise _rebound(owner.name)
         values = {
             key: one.value
@@ -241,16 +242,16 @@ def is_bound_by_step(owner: Owner, frame: Frame) -> bool:
 
 def is_certain(owner: Owner) -> bool:
     """Whether a late read of the variable is a fault. If the program may be correct, it only gets a warning."""
-    if owner.rounds.may_be_constant:
+    if owner.rounds.may_be_correct:
         _warn_once(owner.code, owner.name)
-    return not owner.rounds.may_be_constant
+    return not owner.rounds.may_be_correct
 
 
 @cached_by_code
 def _warn_once(code: CodeType, name: str) -> None:
     log.warning(
-        "A function from a loop in %s() reads the variable %r after its round, and so gets its latest value. "
-        "Pass it as an argument, or assign it before the loop if it never changes.",
+        "A function from a loop in %s() may read the variable %r after the loop has gone on, and then gets its latest "
+        "value. Bind the variable with a default argument, or assign it before the loop if it never changes.",
         code.co_name,
         name,
     )
@@ -280,5 +281,6 @@ def _content(cell: CellType) -> Any:
 
 
 def _rebound(name: str) -> Misuse:
-    problem = f"A step's function reads the variable {name!r}, but its loop has gone on to the next item."
-    return Misuse(f"{problem} Pass the item as an argument, as in job.step(name, function, {name}).")
+    problem = f"A function of a step or its undo reads the variable {name!r}, but its loop goes on to the next item."
+    advice = f"Pass the item as an argument, as in job.step(name, function, {name}), or bind it with {name}={name}."
+    return Misuse(f"{problem} {advice}")

@@ -162,6 +162,8 @@ def _key(key: object, path: str) -> str:
 
 def from_plain(data: Any, annotation: Any, path: str = "data") -> Any:
     """Builds what the annotation says, and never takes a class from the data. Raises ERR_VALIDATION."""
+    if type(data) is dict and annotation is not Any and len(classes := _classes_of_union(annotation)) > 1:
+        _warn_if_ambiguous(data, classes, path)
     if _has_large_integer([data]):
         # An annotation may demand an integer, and refuse a float of this size.
         with contextlib.suppress(MeshError):
@@ -216,6 +218,23 @@ def _cached(function: abc.Callable[[Any], T]) -> abc.Callable[[Any], T]:
 @_cached
 def _has_late_fields(annotation: Any) -> bool:
     return any(map(late_fields, types_in(annotation, enters_models=True)))
+
+
+@_cached
+def _classes_of_union(annotation: Any) -> list[type]:
+    members = typing.get_args(unwrapped(annotation)) if is_union(unwrapped(annotation)) else ()
+    return [one for one in map(unwrapped, members) if isinstance(one, type) and _models.is_object(one)]
+
+
+def _warn_if_ambiguous(data: Any, classes: list[type], path: str) -> None:
+    """The sender cannot see this annotation, and JSON does not name the class of a value."""
+    names = []
+    for kind in classes:
+        with contextlib.suppress(Exception):
+            if _plain(_typed(data, kind, path), path, (), None) == data:
+                names.append(kind.__name__)
+    if len(names) > 1:
+        _read_back.warn_of_change(path, f"may be {' or '.join(names)}. Give each class a Literal field of its own")
 
 
 def _takes_late_fields(path: str) -> bool:

@@ -2,19 +2,24 @@
 
 The sender does not know the receiver's annotation, so the value's class stands for it. If that class cannot read the
 JSON, nothing is refused: a receiver with the class gets the same error, and any other may expect this JSON.
+
+A change that a correct program may intend or never notice is logged once instead. So is a changed field of a result,
+whose work is paid for.
 """
 
 import contextlib
 import dataclasses
 import functools
+import re
 import typing
-from collections import abc
+from collections import Counter, abc
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from ._annotations import is_model, is_union, late_fields, member_type, types_in, unwrapped
-from ._attributes import is_cache, is_live, is_reply
+from ._attributes import is_cache, is_clock_reading, is_lazy, is_live, is_reply
 from ._codecs import codec_for
+from ._logs import log
 from ._models import COLLECTIONS, SCALARS, is_empty, is_object, is_root, members_in, written_keys
 from .errors import path_to, unrepresentable
 
@@ -28,23 +33,14 @@ class _Change(NamedTuple):
     copy: Any
     problem: str
     is_certain: bool = False
+    """It counts even if each copy has another value."""
+    is_tolerated: bool = False
+    is_written: bool = False
+    """The JSON has the value, so the class has replaced it."""
 
 
 def check(value: Any, path: str, is_input: bool, read_back: abc.Callable[[Any], Any]) -> None:
-    """An output may be shaped by serializers and excluded fields, so only its private attributes are compared."""
-    if is_input or _has_private_attributes(value):
-        _Checker(is_input, read_back).check(value, path)
-
-
-def _has_private_attributes(value: Any) -> bool:
-    pending, seen = [value], set()
-    for one in pending:
-        if id(one) not in seen:
-            seen.add(id(one))
-            if _private_of(one):
-                return True
-            pending += [member for _, member in members_in(one) if type(member) not in SCALARS]
-    return False
+    _Checker(is_input, read_back).check(value, path)
 
 
 def _private_of(value: Any) -> dict[str, Any]:
@@ -65,8 +61,11 @@ class _Checker:
         # Two copies differ where the class makes a value for each instance, such as an id or a time.
         others = {one.path: one.copy for one in self._compare(value, path)}
         for one in changes:
-            if one.is_certain or _is_same(one.copy, others.get(one.path, _MISSING)):
+            is_stable = one.is_certain or _is_same(one.copy, others.get(one.path, _MISSING))
+            if is_stable and not one.is_tolerated:
                 raise unrepresentable(one.path, one.problem)
+            if one.is_tolerated or one.is_written:
+                warn_of_change(re.sub(r"\[[^]]*]", "[…]", one.path), one.problem)
 
     def _compare(self, value: Any, path: str) -> list[_Change]:
         copy = _MISSING
@@ -84,8 +83,10 @@ class _Checker:
             place = path if is_root(kind) else path_to(path, name)
             its = copies.get(name, _MISSING)
             if self._is_input and name in late_fields(kind):
-                if copy is not _MISSING and not _is_same(one, its):
+                if copy is not _MISSING and not _is_same(one, its) and not is_clock_reading(its):
                     yield _Change(place, its, f"has init=False, {effect}. Let the constructor take it. {_AS_JSON}")
+            elif name in keys and type(one) in SCALARS | {datetime} and _is_default(value, name):
+                continue
             elif name in keys:
                 yield from self._in_member(one, its, place, (kind, name), (*parents, id(value)))
             elif self._is_input and copy is not _MISSING and not _is_same(one, its):
@@ -94,21 +95,24 @@ class _Checker:
                 if is_set or not isinstance(one, abc.Hashable) or not is_model(kind):
                     yield _Change(place, its, f"is left out of the JSON, {effect}. {_AS_JSON}", is_set)
         for name, one in _private_of(value).items() if copy is not _MISSING else ():
-            if not _is_same(one, its := _private_of(copy).get(name, _MISSING)) and not is_cache(kind, name):
+            its = _private_of(copy).get(name, _MISSING)
+            is_own = is_cache(kind, name) or (its is None and is_lazy(kind, name)) or is_clock_reading(its)
+            if not is_own and not _is_same(one, its):
                 yield _Change(path_to(path, name), its, f"is private, {effect}. Make it a field. {_AS_JSON}")
 
     def _in_member(
         self, value: Any, copy: Any, path: str, field: tuple[type, str], parents: tuple[int, ...]
     ) -> abc.Iterator[_Change]:
         kind = type(value)
-        if _is_equal(value, copy) or id(value) in parents or codec_for(kind):
+        if _is_equal(value, copy) or id(value) in parents or codec_for(kind) or _is_shuffled(value, copy):
             return
         if is_object(kind) and _has_same_class(value, copy):
             yield from self._in_object(value, copy, path, parents)
             return
         items = _paired_items(value, copy)
-        if self._is_input and copy is not _MISSING and (problem := _problem_of(value, copy, field, items is not None)):
-            yield _Change(path, copy, f"{problem}. {_AS_JSON}")
+        if copy is not _MISSING and (problem := _problem_of(value, copy, field, items is not None)):
+            is_tolerated = not self._is_input or _loses_only_its_class(value, copy, field)
+            yield _Change(path, copy, f"{problem}. {_AS_JSON}", is_tolerated=is_tolerated, is_written=True)
         if is_object(kind):
             self.check(value, path)
             return
@@ -121,9 +125,7 @@ def _problem_of(value: Any, copy: Any, field: tuple[type, str], has_items: bool)
     """Another type is no problem if the annotation asks for it, as `Any` gets a list for a tuple."""
     kind, reader = type(value), field[0].__name__
     if kind is not type(copy) and copy is not None:
-        # A model writes the fields of a subclass only if its annotation says so.
-        is_base = not is_model(field[0]) and is_object(type(copy)) and isinstance(value, type(copy))
-        if kind in _alternatives_in(*field) or (is_base and _has_more(value, copy)):
+        if kind in _alternatives_in(*field) or (is_object(type(copy)) and isinstance(value, type(copy))):
             return f"is of the type {kind.__name__}, but {reader} would read it as {type(copy).__name__}"
         if {kind, type(copy)} != {int, float}:
             return None
@@ -132,9 +134,28 @@ def _problem_of(value: Any, copy: Any, field: tuple[type, str], has_items: bool)
     return f"is changed by a serializer or a validator, so {reader} would read another value"
 
 
-def _has_more(value: Any, base: Any) -> bool:
-    names = dict(members_in(base))
-    return any(name not in names and not is_empty(one) for name, one in _compared_members(value).items())
+def _loses_only_its_class(value: Any, copy: Any, field: tuple[type, str]) -> bool:
+    """A model writes the fields of a subclass only if its annotation says so."""
+    if type(value) is type(copy) or not isinstance(value, type(copy)) or type(value) in _alternatives_in(*field):
+        return False
+    names = dict(members_in(copy))
+    return is_model(field[0]) or all(name in names or is_empty(one) for name, one in _compared_members(value).items())
+
+
+@functools.lru_cache(maxsize=1024)
+def warn_of_change(path: str, problem: str) -> None:
+    log.warning("A value arrives changed: %s %s.", path, problem)
+
+
+def _is_default(value: Any, name: str) -> bool:
+    """A model does not validate its defaults, so the receiver is the first to do that."""
+    return is_model(type(value)) and name not in value.model_fields_set
+
+
+def _is_shuffled(value: Any, copy: Any) -> bool:
+    """A validator such as `list(set(tags))` gives its items no fixed order."""
+    is_flat = type(value) is type(copy) is list and SCALARS.issuperset(map(type, value + copy))
+    return is_flat and Counter(value) == Counter(copy)
 
 
 def _is_like_set(value: Any, copy: Any, field: tuple[type, str]) -> bool:

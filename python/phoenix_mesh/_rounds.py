@@ -20,8 +20,8 @@ class Rounds(NamedTuple):
     """The variable is no item: all rounds give it the same value, or the function wants its latest one."""
     is_made_before: bool = False
     """The function was made before the loop."""
-    may_be_constant: bool = False
-    """A `for` loop assigns the variable from a call that takes none of the loop's variables, as in `a = get_a()`."""
+    may_be_correct: bool = False
+    """The program may well get the right value after its round, or may never call the function then."""
 
 
 @cached_by_code
@@ -47,8 +47,11 @@ def rounds_of_function(code: CodeType, name: str, inner: CodeType) -> Rounds:
     last = frozenset(at for use in uses - found.keys() for at in flow.statement_at(use))
     if loop and (after := flow.after_for(loop)) is not None:
         last = last.union(*(flow.reached_from(use, loop) - after - loop for use in uses - found.keys() - after))
+    waits = all(one.waits for one in found.values())
+    if waits and loop:
+        last = last.union(*(flow.reached_from(use, loop) - loop for use in uses - found.keys()))
     timely = last.union(*(one.timely or () for one in found.values()))
-    return Rounds(timely, all(one.waits for one in found.values()), False, not loop, _ignores_item(flow, stores))
+    return Rounds(timely, waits, False, not loop, _ignores_item(flow, stores) or _is_only_kept(flow, creation, loop))
 
 
 def _uses(flow: Flow, creation: int, stores: set[int], loop: set[int]) -> set[int]:
@@ -73,7 +76,18 @@ def _is_constant(flow: Flow, stores: set[int]) -> bool:
     return (changed - {None}).isdisjoint(one for at in operand for one in (*flow.loaded_at(at), flow.global_at(at)))
 
 
+def _is_only_kept(flow: Flow, creation: int, loop: set[int]) -> bool:
+    """Whether the loop only assigns the function, as in `api.on_event = lambda: …`, so the next one replaces it."""
+    end = flow.statement_at(creation)[-1]
+    if not loop or not _is_pure(flow, flow.statement_at(creation)[:-1]):
+        return False
+    if flow.opname_of(end) == "STORE_ATTR":
+        return not any(flow.stores(name) & loop for name in flow.loaded_at(end - 1))
+    return (name := flow.stored_at(end)) is not None and flow.loads(name).isdisjoint(loop)
+
+
 def _ignores_item(flow: Flow, stores: set[int]) -> bool:
+    """Whether a `for` loop assigns the variable without any variable of its own, as in `client = get_client()`."""
     store, *others = stores
     loop, operand = flow.loop_around(store, {store}), flow.operand_of(store)
     if others or flow.after_for(loop) is None or flow.is_join(store) or _is_target(flow, stores):

@@ -67,6 +67,42 @@ def held_pool() -> tuple[ThreadPoolExecutor, threading.Event]:
     return ThreadPoolExecutor(2, initializer=may_begin.wait), may_begin
 
 
+# ---- a function that outlives its loop, and is right -----------------------------------------------------------------
+
+
+@right
+async def helper_of_the_round_that_breaks(job: Any, mail: Mail) -> None:
+    for model in ["down", "good", "unused"]:
+
+        async def ask(n: str) -> Any:
+            return await job.step(f"{model} {n}", lambda: mail(n) if n in NAMES and model == "good" else model)
+
+        if await ask("probe") == "good":
+            break
+    await asyncio.gather(*[ask(n) for n in NAMES])
+
+
+@right
+async def helper_of_the_last_round(job: Any, mail: Mail) -> None:
+    for n in NAMES:
+        if n == "c":
+
+            async def finish() -> None:
+                await job.step("last", lambda: mail(n))
+
+        else:
+            await job.step(n, mail, n)
+    await finish()
+
+
+@right
+def listener_that_the_undo_never_calls(job: Any, mail: Mail) -> None:
+    tool = Tool(list)
+    for n in NAMES:
+        tool.function = lambda: mail(n)
+        job.step(n, tool.run, undo=functools.partial(lambda *_: None, tool))
+
+
 # ---- a function within an object -------------------------------------------------------------------------------------
 
 
@@ -588,8 +624,8 @@ async def a_helper_from_before_the_loop(job: Any, mail: Mail) -> None:
     await asyncio.gather(*calls)
 
 
-@refused
 async def a_helper_of_an_earlier_round(job: Any, mail: Mail) -> None:
+    """It is wrong, but only its data tells it from `helper_of_the_last_round`."""
     for n in NAMES:
         if n == "a":
 

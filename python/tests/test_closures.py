@@ -227,7 +227,12 @@ def test_a_late_read_of_a_value_that_may_be_constant_only_warns(pool: Pool, capl
 
     record, mailed = run_loop(pool, program)
     assert (record.get("error"), mailed) == (None, sorted(NAMES))
-    assert caplog.text.count("in program() reads the variable 'send' after its round") == 1
+    assert caplog.text.count("in program() may read the variable 'send' after") == 1
+
+
+def test_a_helper_that_may_be_of_an_earlier_round_gets_a_warning(pool: Pool, caplog: pytest.LogCaptureFixture) -> None:
+    run_loop(pool, loops.a_helper_of_an_earlier_round)
+    assert "in a_helper_of_an_earlier_round() may read the variable 'n' after" in caplog.text
 
 
 def test_a_loop_that_waits_for_its_threads_shares_its_item(pool: Pool) -> None:

@@ -5,6 +5,7 @@ import enum
 import json
 import sys
 import threading
+import time
 import uuid
 from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
@@ -418,3 +419,51 @@ def test_a_time_in_a_zone_arrives_as_the_same_instant_and_offset(day: tuple[int,
     at = datetime(2030, *day, 2, 30, fold=fold, tzinfo=ZoneInfo("Europe/Berlin"))
     for copy in (from_plain(to_plain(at), datetime), from_plain(to_plain(Event(startsAt=at), "data"), Event).at):
         assert (copy.timestamp(), copy.isoformat()) == (at.timestamp(), at.isoformat())
+
+
+def test_a_default_that_the_receiver_makes_or_validates_is_sent() -> None:
+    now = [int(time.time())]
+
+    class Post(pydantic.BaseModel):
+        tags: Annotated[list[str], pydantic.AfterValidator(lambda tags: tags[::-1])]
+        at: Annotated[datetime, pydantic.AfterValidator(lambda at: at.replace(microsecond=0))] = datetime.max
+        _created: int = pydantic.PrivateAttr(default_factory=lambda: now[0])
+        _text: str | None = None
+
+        def text(self) -> str:
+            if self._text is None:
+                self._text = " ".join(self.tags)
+            return self._text
+
+    post = Post(tags=["a", "b"])
+    post.text()
+    now[0] += 1
+    assert to_plain(post, "data")["tags"] == ["b", "a"]
+
+
+def test_a_change_that_may_be_intended_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+    @dataclasses.dataclass
+    class Email:
+        to: str
+
+    @dataclasses.dataclass
+    class Sms:
+        to: str
+
+    @dataclasses.dataclass
+    class Price:
+        cents: int
+
+        def __post_init__(self) -> None:
+            self.cents *= 100
+
+    class Login(pydantic.BaseModel):
+        salted: Annotated[str, pydantic.AfterValidator(lambda text: text + uuid.uuid4().hex)]
+
+    for _ in range(2):
+        assert from_plain({"to": "1"}, Email | Sms) == Email("1")
+        assert from_plain({"to": "1"}, Email | Price) == Email("1")
+        assert to_plain([Price(5), Price(6)], "result") == [{"cents": 500}, {"cents": 600}]
+        to_plain(Login(salted=""), "data")
+    changes = [one.removeprefix("A value arrives changed: ").split(" is ")[0][:30] for one in caplog.messages]
+    assert changes == ["data may be Email or Sms. Give", "result[…].cents", "data.salted"]
