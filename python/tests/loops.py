@@ -5,6 +5,7 @@
 import asyncio
 import contextlib
 import functools
+import importlib.util
 import sys
 import threading
 from collections import deque
@@ -14,7 +15,6 @@ from dataclasses import dataclass
 from typing import Any
 
 import anyio
-import pydantic
 
 NAMES = ["a", "b", "c"]
 Mail = Callable[[Any], Any]
@@ -46,7 +46,10 @@ class Tool:
     __call__ = run
 
 
-Model: Any = pydantic.create_model("Model", function=(Any, ...))
+# The newest Python may have no build of Pydantic yet.
+Model: Any = Tool
+if importlib.util.find_spec("pydantic"):
+    Model = importlib.import_module("pydantic").create_model("Model", function=(Any, ...))
 
 
 def run_all(functions: Iterable[Callable[[], Any]]) -> list[Any]:
