@@ -35,6 +35,7 @@ class _Change(NamedTuple):
     is_certain: bool = False
     """It counts even if each copy has another value."""
     is_tolerated: bool = False
+    """It is logged instead of refused."""
     is_written: bool = False
     """The JSON has the value, so the class has replaced it."""
 
@@ -85,10 +86,11 @@ class _Checker:
             if self._is_input and name in late_fields(kind):
                 if copy is not _MISSING and not _is_same(one, its) and not is_clock_reading(its):
                     yield _Change(place, its, f"has init=False, {effect}. Let the constructor take it. {_AS_JSON}")
-            elif name in keys and type(one) in SCALARS | {datetime} and _is_default(value, name):
-                continue
             elif name in keys:
-                yield from self._in_member(one, its, place, (kind, name), (*parents, id(value)))
+                changes = self._in_member(one, its, place, (kind, name), (*parents, id(value)))
+                is_default = type(one) in SCALARS | {datetime} and _is_default(value, name)
+                is_tolerated = is_default or _is_shuffled(one, its)
+                yield from (change._replace(is_tolerated=True) if is_tolerated else change for change in changes)
             elif self._is_input and copy is not _MISSING and not _is_same(one, its):
                 is_set = name in getattr(value, "model_fields_set", ())
                 # The receiver makes a default of its own.
@@ -104,7 +106,7 @@ class _Checker:
         self, value: Any, copy: Any, path: str, field: tuple[type, str], parents: tuple[int, ...]
     ) -> abc.Iterator[_Change]:
         kind = type(value)
-        if _is_equal(value, copy) or id(value) in parents or codec_for(kind) or _is_shuffled(value, copy):
+        if _is_equal(value, copy) or id(value) in parents or codec_for(kind):
             return
         if is_object(kind) and _has_same_class(value, copy):
             yield from self._in_object(value, copy, path, parents)

@@ -421,7 +421,7 @@ def test_a_time_in_a_zone_arrives_as_the_same_instant_and_offset(day: tuple[int,
         assert (copy.timestamp(), copy.isoformat()) == (at.timestamp(), at.isoformat())
 
 
-def test_a_default_that_the_receiver_makes_or_validates_is_sent() -> None:
+def test_a_default_that_the_receiver_makes_or_validates_is_sent(caplog: pytest.LogCaptureFixture) -> None:
     now = [int(time.time())]
 
     class Post(pydantic.BaseModel):
@@ -439,6 +439,7 @@ def test_a_default_that_the_receiver_makes_or_validates_is_sent() -> None:
     post.text()
     now[0] += 1
     assert to_plain(post, "data")["tags"] == ["b", "a"]
+    assert [one.split()[4] for one in caplog.messages] == ["data.tags[…]", "data.at"]
 
 
 def test_a_change_that_may_be_intended_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
