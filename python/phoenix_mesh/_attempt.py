@@ -169,6 +169,10 @@ class Attempt:
         self.channel = channel
         self.is_over = False
         self.unstarted: set[MustAwait] = set()
+        self.items: dict[tuple[object, str], Any] = {}
+        """For each variable of a loop, the first item that a call has seen. The key has the loop's code or frame."""
+        self.used_in_round: set[int] = set()
+        """The code ids of the functions that a step has found within an object during their own round."""
         self._start_frame = start_frame
         self._slots = slots
         self._has_slot = False

@@ -94,6 +94,11 @@ class Flow:
     def opname_of(self, place: int) -> str:
         return self._instructions[place].opname
 
+    def is_awaited(self, offset: int) -> bool:
+        """Whether the code awaits the value of the call at this offset at once, or is in that wait."""
+        place = self.place_of(offset)
+        return place in self.awaits or place + 1 in self.awaits or self.opname_of(place + 1) == "GET_AWAITABLE"
+
     def is_join(self, place: int) -> bool:
         return len(self._previous[place]) > 1
 

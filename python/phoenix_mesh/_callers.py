@@ -12,8 +12,9 @@ from typing import Any, NoReturn
 
 from ._attempt import Frame
 from ._bytecode import flow_of
-from ._closures import is_bound_by_step, is_certain
-from ._stacks import callers_in, is_late, stack_of
+from ._closures import is_bound_by_step
+from ._late import Read, is_certain, is_late
+from ._stacks import callers_in, stack_of
 from ._variables import Owner, owners_of, reads_between
 
 _YIELD_SECONDS = 0.002
@@ -48,16 +49,16 @@ class Callers:
         is_direct, is_thread = any(one.f_code is owner.code for one in stack), asyncio._get_running_loop() is None
         if not reads_between(code, name, 0, offset):
             return False
+        value = at.f_locals.get(name)
         # The loop cannot go on while it calls the helper, unless that is the start of an eager task.
         if is_direct and (is_thread or owner.rounds.waits):
-            return is_late(owner, frame, stack)
-        value = at.f_locals.get(name)
+            return is_late(Read(owner, code, value), frame, stack)
         if (seen := self._seen.get((at, name))) is not None:
             self._seen[at, name] = (seen[0], offset)
             return value is not seen[0] and reads_between(code, name, seen[1], offset)
         if is_thread:
             _let_go_on(owner)
-        if is_late(owner, frame, stack) or at.f_locals.get(name) is not value:
+        if is_late(Read(owner, code, value), frame, stack) or at.f_locals.get(name) is not value:
             if (id(code), name) not in self._on_time or _may_have_waited(at):
                 return True
             self._on_time.discard((id(code), name))

@@ -1,28 +1,28 @@
 """Gives a step's function the variables that it had at the call of step(). Python would look them up when it runs."""
 
+import asyncio
 import functools
 import inspect
 import sys
+import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from types import CellType, CodeType, FrameType, FunctionType, MethodType
+from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
-from ._attempt import FRAME, Call, Frame, Misuse
-from ._bytecode import cached_by_code, flow_of, names_of
-from ._logs import log
-from ._references import functions_within
+from ._attempt import Call, Frame, Misuse
+from ._bytecode import flow_of, names_of
+from ._late import Read, is_certain, is_late, is_later_item, is_shared, warn_once
+from ._references import UNSET, content_of, functions_within
 from ._rounds import rounds_at
-from ._stacks import ASYNC, callers_in, is_branch_of, is_late, stack_of, stacks_of_job
-from ._variables import Kind, Owner, is_part_of, looped_globals, owners_of, rebinds_cells, use_of
+from ._stacks import ASYNC, callers_in, is_branch_of, stack_of, stacks_of_job
+from ._variables import Kind, Owner, is_part_of, looped_globals, owners_of, readers_of_items, use_of
 
-_MAX_FUNCTIONS = 64
-_UNSET: Any = object()
 _CALLABLES = (FunctionType, MethodType, functools.partial)
 _PLACEHOLDERS = (type(None), int, float, str, bytes, tuple, list, dict, set)
 
-# The functions that a step has found within an object during their own round.
-_used_in_round: dict[tuple[int, int], Owner] = {}
+# The functions from outside a job that have passed their check.
+_accepted: "weakref.WeakSet[FunctionType]" = weakref.WeakSet()
 
 
 @dataclass(slots=True)
@@ -39,12 +39,14 @@ Results = dict[int, Variable]
 class Held(NamedTuple):
     """A variable of a function within a list or an object, which cannot get its old value back."""
 
-    owner: Owner
+    read: Read
     variable: Variable
     frame: FrameType | None
     """That of the owner, if it was on the stack."""
     offset: int
     """Where the owner was at the call of step()."""
+    follows_others: bool
+    """An earlier step has had another item of its loop."""
 
 
 class Closure:
@@ -58,7 +60,9 @@ class Closure:
 
     __slots__ = ("_args", "_function", "_globals", "_held", "_late", "_owners", "_unsure", "_variables")
 
-    def __init__(self, function: Callable[..., Any], args: tuple[Any, ...], results: Results | None = None) -> None:
+    def __init__(
+        self, function: Callable[..., Any], args: tuple[Any, ...], frame: Frame, results: Results | None = None
+    ) -> None:
         """Call it on the stack of the user's call. `results` is given for an undo."""
         self._function = function
         self._args = args
@@ -68,46 +72,70 @@ class Closure:
         self._held: list[Held] = []
         self._late: list[Owner] = []
         """Their loops had gone on before the call of step()."""
-        self._unsure: list[tuple[Owner, Variable, bool]] = []
-        """Their loops may run in another thread. The flag is set for a function within an object."""
+        self._unsure: list[tuple[Read, CellType]] = []
+        """Their loops may run in another thread."""
         stack = stack_of(sys._getframe(1))
-        direct = list(self._functions_in([function, *args]))
+        direct = dict.fromkeys(self._functions_in([function, *args]))
         for one in direct:
-            self._capture(one, stack, results, is_held=False)
+            self._capture(one, frame, stack, results, is_held=False)
             for at in stack:
                 if at.f_globals is one.__globals__ and (names := looped_globals(at.f_code, at.f_lasti)):
                     read = names_of(one.__code__, "LOAD_GLOBAL") - names_of(one.__code__, "STORE_GLOBAL")
                     values = {name: at.f_globals[name] for name in names if name in read and name in at.f_globals}
                     self._globals[id(one)] = self._globals.get(id(one), {}) | values
-        if _may_rebind(stack):
-            for one in functions_within([function, *args]):
-                if one not in direct:
-                    self._capture(one, stack, results, is_held=True)
+        for one in functions_within([function, *args], _may_hide_reader(frame, stack, direct, results is not None)):
+            if one not in direct and one not in _accepted:
+                self._capture(one, frame, stack, results, is_held=True)
 
-    def _capture(self, function: FunctionType, stack: list[FrameType], results: Results | None, is_held: bool) -> None:
+    def _capture(
+        self, function: FunctionType, frame: Frame, stack: list[FrameType], results: Results | None, is_held: bool
+    ) -> None:
         if function.__closure__ is None:
             return
         owners = owners_of(function.__code__, function.__globals__, stack)
         for cell, owner in zip(function.__closure__, owners, strict=True):
             if owner is None or (is_held and (owner.is_outside or owner.rounds.is_shared)):
                 continue
+            read = Read(owner, function.__code__, content_of(cell))
+            at = next((at for at in stack if at.f_code is owner.code), None)
+            if is_held and at is None:
+                running = [at.f_code for at in (*callers_in(stack), *stacks_of_job(frame))]
+                if not any(is_part_of(owner.code, code) for code in running):
+                    self._check_foreign(function, read, {code.co_filename for code in running})
+                    continue
             self._owners.append(owner)
-            frame = next((at for at in stack if at.f_code is owner.code), None)
-            offset = owner.creation if frame is None else frame.f_lasti
+            offset = owner.creation if at is None else at.f_lasti
             variable = self._variables.get(id(cell)) or self._variable_in(cell, owner, offset, results)
             if is_held and variable is not None and (variable.is_item or not owner.rounds.is_made_before):
-                self._held.append(Held(owner, variable, frame, offset))
-            if owner.rounds.timely is None:
+                self._held.append(Held(read, variable, at, offset, at is not None and is_later_item(read, frame, at)))
+            if owner.rounds.timely is None or is_bound_by_step(owner, frame):
                 continue
-            if frame is None and not owner.code.co_flags & ASYNC:
-                self._unsure.append((owner, Variable(cell, _content(cell), True), is_held))
-            elif is_late(owner, FRAME.get(), stack) and not (is_held and _is_left_over(owner, FRAME.get(), stack)):
+            if at is None and not owner.code.co_flags & ASYNC:
+                self._unsure.append((read, cell))
+            elif is_held and at is not None and id(owner.inner) in frame.attempt.used_in_round:
+                # The object may merely still hold a function that an earlier step has used.
+                if flow_of(owner.code).place_of(offset) not in owner.rounds.timely:
+                    warn_once(owner.code, owner.name)
+            elif is_late(read, frame, stack):
                 self._late.append(owner)
-            elif is_held:
-                _used_in_round[id(owner.code), owner.creation] = owner
+            elif is_held and at is not None and flow_of(owner.code).place_of(offset) in owner.rounds.loops:
+                frame.attempt.used_in_round.add(id(owner.inner))
+
+    def _check_foreign(self, function: FunctionType, read: Read, files: set[str]) -> None:
+        """The job's running code has not made this function. It may be a part of a library that no step calls."""
+        owner = read.owner
+        if owner.rounds.timely is None:
+            return
+        if is_shared(read, may_be_lazy=True):
+            if owner.rounds.is_target and owner.code.co_filename in files:
+                self._late.append(owner)
+                return
+            warn_once(owner.code, owner.name)
+        if not self._late:
+            _accepted.add(function)
 
     def _variable_in(self, cell: CellType, owner: Owner, offset: int, results: Results | None) -> Variable | None:
-        value = _content(cell)
+        value = content_of(cell)
         kind, is_result = use_of(owner.code, owner.name, offset)
         variable = Variable(cell, value, kind is Kind.ITEM)
         if kind is Kind.SHARED:
@@ -116,7 +144,7 @@ class Closure:
             # The variable now holds the result of the previous step that has used it in this way.
             if (previous := results.get(id(cell))) is not None:
                 previous.value = value
-            variable.value, variable.is_item = _UNSET, True
+            variable.value, variable.is_item = UNSET, True
             results[id(cell)] = variable
         elif not variable.is_item and (type(value) is bool or (type(value) in _PLACEHOLDERS and not value)):
             return None
@@ -127,43 +155,46 @@ class Closure:
         """Raises an error if the function may see the item of a later round."""
         if not (self._late or self._unsure or self._held):
             return
-        stale = [*self._late, *(held.owner for held in self._held if self._may_change(held, call))]
-        for owner, variable, is_held in self._unsure:
-            if is_held and _is_left_over(owner, call.frame, []):
-                continue
-            if _content(variable.cell) is not variable.value or is_late(owner, call.frame, (), call.is_branch):
-                stale.append(owner)
+        stale = [*self._late, *(held.read.owner for held in self._held if self._may_change(held, call))]
+        for read, cell in self._unsure:
+            if content_of(cell) is not read.value or is_late(read, call.frame, (), call.is_branch):
+                stale.append(read.owner)
         for owner in stale:
             if not is_bound_by_step(owner, call.frame) and is_certain(owner):
                 raise _rebound(owner.name)
 
     def _may_change(self, held: Held, call: Call) -> bool:
-        owner, variable, frame, offset = held
-        if frame is None and _is_left_over(owner, call.frame, []):
-            return False
-        if variable.value is not _UNSET and _content(variable.cell) is not variable.value:
+        read, variable, at, offset, follows_others = held
+        owner = read.owner
+        if variable.value is not UNSET and content_of(variable.cell) is not variable.value:
             return True
-        rounds = rounds_at(owner.code, owner.name, offset) if frame is not None else owner.rounds
+        rounds = rounds_at(owner.code, owner.name, offset) if at is not None else owner.rounds
         if not variable.is_item or rounds.timely is None:
             return False
         if self is call.undo:
             return not owner.rounds.is_made_before
-        if call.is_branch and owner.code.co_flags & inspect.CO_COROUTINE and not rounds.waits:
-            return True
-        return call.is_branch and frame is not None and flow_of(owner.code).place_of(frame.f_lasti) not in rounds.timely
+        if not call.is_branch:
+            return False
+        now = at or next((one for one in stacks_of_job(call.frame) if one.f_code is owner.code), None)
+        place = None if now is None else flow_of(owner.code).place_of(now.f_lasti)
+        is_left_open = owner.code.co_flags & inspect.CO_COROUTINE and not rounds.waits
+        if not is_left_open and (at is None or place in rounds.timely):
+            return False
+        # The last step of a loop has its item, but should have no effect if the steps before it fail.
+        return place is None or place in owner.rounds.loops or follows_others
 
     def bound(self) -> tuple[Callable[..., Any], tuple[Any, ...]]:
         """The function to call now, and its arguments."""
         if not self._variables and not self._globals:
             return self._function, self._args
-        for owner, variable, frame, _ in self._held:
-            has_changed = variable.value is not _UNSET and _content(variable.cell) is not variable.value
-            if frame is not None and has_changed and is_certain(owner):
-                raise _rebound(owner.name)
+        for read, variable, at, *_ in self._held:
+            has_changed = variable.value is not UNSET and content_of(variable.cell) is not variable.value
+            if at is not None and has_changed and is_certain(read.owner):
+                raise _rebound(read.owner.name)
         values = {
             key: one.value
             for key, one in self._variables.items()
-            if one.value is not _UNSET and (one.is_item or one.value is not _content(one.cell))
+            if one.value is not UNSET and (one.is_item or one.value is not content_of(one.cell))
         }
         copies: dict[int, Any] = {}
         return self._copy(self._function, values, copies), tuple(self._copy(one, values, copies) for one in self._args)
@@ -189,7 +220,7 @@ class Closure:
         fresh = {
             id(cell): CellType()
             for name, cell in zip(code.co_freevars, cells, strict=True)
-            if id(cell) in values or (name not in assigned and self._is_affected(_content(cell), values))
+            if id(cell) in values or (name not in assigned and self._is_affected(content_of(cell), values))
         }
         closure = tuple(fresh.get(id(cell), cell) for cell in cells)
         made = copies[id(value)] = FunctionType(code, namespace, value.__name__, None, closure)
@@ -198,7 +229,7 @@ class Closure:
         made.__defaults__ = value.__defaults__ and tuple(map(copy, value.__defaults__))
         for cell in cells:
             if id(cell) in fresh:
-                fresh[id(cell)].cell_contents = copy(values.get(id(cell), _content(cell)))
+                fresh[id(cell)].cell_contents = copy(values.get(id(cell), content_of(cell)))
         return made
 
     def _is_affected(self, value: Any, values: dict[int, Any]) -> bool:
@@ -209,14 +240,14 @@ class Closure:
 
     def _old_globals(self, function: FunctionType) -> dict[str, Any]:
         values = self._globals.get(id(function), {})
-        return {name: old for name, old in values.items() if function.__globals__.get(name, _UNSET) is not old}
+        return {name: old for name, old in values.items() if function.__globals__.get(name, UNSET) is not old}
 
     @staticmethod
     def _functions_in(todo: list[Any], values: dict[int, Any] | None = None) -> Iterator[FunctionType]:
         """These functions, and those that they hold."""
         seen: set[int] = set()
         for value in todo:
-            if type(value) not in _CALLABLES or id(value) in seen or len(seen) == _MAX_FUNCTIONS:
+            if type(value) not in _CALLABLES or id(value) in seen:
                 continue
             seen.add(id(value))
             if isinstance(value, functools.partial):
@@ -227,7 +258,7 @@ class Closure:
                 yield value
                 todo += (*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values())
                 for cell in value.__closure__ or ():
-                    todo.append(values[id(cell)] if values and id(cell) in values else _content(cell))
+                    todo.append(values[id(cell)] if values and id(cell) in values else content_of(cell))
 
 
 def is_bound_by_step(owner: Owner, frame: Frame) -> bool:
@@ -240,44 +271,18 @@ def is_bound_by_step(owner: Owner, frame: Frame) -> bool:
     return False
 
 
-def is_certain(owner: Owner) -> bool:
-    """Whether a late read of the variable is a fault. If the program may be correct, it only gets a warning."""
-    if owner.rounds.may_be_correct:
-        _warn_once(owner.code, owner.name)
-    return not owner.rounds.may_be_correct
-
-
-@cached_by_code
-def _warn_once(code: CodeType, name: str) -> None:
-    log.warning(
-        "A function from a loop in %s() may read the variable %r after the loop has gone on, and then gets its latest "
-        "value. Bind the variable with a default argument, or assign it before the loop if it never changes.",
-        code.co_name,
-        name,
-    )
-
-
-def _may_rebind(stack: list[FrameType]) -> bool:
-    """Whether a search of the arguments can find anything. A thread without a context cannot tell."""
-    frame = FRAME.get()
-    if frame is None or any(rebinds_cells(at.f_code) for at in callers_in(stack)):
-        return True
-    return is_branch_of(frame) and any(rebinds_cells(at.f_code) for at in stacks_of_job(frame))
-
-
-def _is_left_over(owner: Owner, frame: Frame | None, stack: list[FrameType]) -> bool:
-    """Whether an object may merely still hold the function: from before the job, or from steps within its loop."""
-    running = (*callers_in(stack), *stacks_of_job(frame))
-    if not any(is_part_of(owner.code, at.f_code) for at in running):
-        return True
-    return (id(owner.code), owner.creation) in _used_in_round and any(at.f_code is owner.code for at in stack)
-
-
-def _content(cell: CellType) -> Any:
-    try:
-        return cell.cell_contents
-    except ValueError:
-        return _UNSET
+def _may_hide_reader(frame: Frame, stack: list[FrameType], direct: dict[FunctionType, None], is_undo: bool) -> bool:
+    """Whether a loop can go on before this function ends, and has a function for its item that may be in an object."""
+    is_async, is_branch = asyncio._get_running_loop() is not None, is_branch_of(frame)
+    is_deferred = is_undo or is_branch
+    for at in (*callers_in(stack), *(stacks_of_job(frame) if is_branch else ())):
+        code = at.f_code
+        is_deferred = is_deferred or (is_async and not flow_of(code).is_awaited(at.f_lasti))
+        if is_deferred and code.co_cellvars and (readers := readers_of_items(code, at.f_lasti)):
+            visible = {id(one.__code__) for one in direct} | {id(one.f_code) for one in stack}
+            if any(id(reader) not in visible for reader in readers):
+                return True
+    return False
 
 
 def _rebound(name: str) -> Misuse:

@@ -22,6 +22,10 @@ class Rounds(NamedTuple):
     """The function was made before the loop."""
     may_be_correct: bool = False
     """The program may well get the right value after its round, or may never call the function then."""
+    loops: frozenset[int] = frozenset()
+    """The places within the loops that assign the variable."""
+    is_target: bool = False
+    """A `for` statement assigns the variable."""
 
 
 @cached_by_code
@@ -34,7 +38,8 @@ def rounds_at(code: CodeType, name: str, offset: int) -> Rounds:
 def rounds_of_function(code: CodeType, name: str, inner: CodeType) -> Rounds:
     flow = flow_of(code)
     stores, creation = flow.places("STORE_DEREF", name=name), flow.place_of(flow.creation_of(inner))
-    if not any(flow.loop_around(store, {store}) for store in stores):
+    loops = frozenset(at for store in stores for at in flow.loop_around(store, {store}))
+    if not loops:
         return Rounds()
     loop = flow.loop_around(creation, stores)
     if _is_constant(flow, stores) or _wants_latest(flow, name, stores, loop, inner):
@@ -51,7 +56,8 @@ def rounds_of_function(code: CodeType, name: str, inner: CodeType) -> Rounds:
     if waits and loop:
         last = last.union(*(flow.reached_from(use, loop) - loop for use in uses - found.keys()))
     timely = last.union(*(one.timely or () for one in found.values()))
-    return Rounds(timely, waits, False, not loop, _ignores_item(flow, stores) or _is_only_kept(flow, creation, loop))
+    may_be_correct = _ignores_item(flow, stores) or _is_only_kept(flow, creation, loop)
+    return Rounds(timely, waits, False, not loop, may_be_correct, loops, _is_target(flow, stores))
 
 
 def _uses(flow: Flow, creation: int, stores: set[int], loop: set[int]) -> set[int]:

@@ -36,8 +36,10 @@ class Use(NamedTuple):
 class Owner(NamedTuple):
     name: str
     code: CodeType
+    inner: CodeType
+    """The closure, or the function around it that this code makes."""
     creation: int
-    """The offset at which it makes the closure, or the function around that."""
+    """The offset at which it does so."""
     rounds: Rounds
     is_outside: bool
     """The variable belongs to the code around a handler, and so to no job."""
@@ -95,7 +97,7 @@ def _owner_of(code: CodeType, name: str) -> Owner | None:
     flow = flow_of(outer)
     if not writers and not flow.places("STORE_DEREF", "DELETE_DEREF", name=name):
         return None
-    return Owner(name, outer, flow.creation_of(inner), rounds_of_function(outer, name, inner), is_outside)
+    return Owner(name, outer, inner, flow.creation_of(inner), rounds_of_function(outer, name, inner), is_outside)
 
 
 def _writers(code: CodeType, name: str) -> list[CodeType]:
@@ -131,16 +133,10 @@ def looped_globals(code: CodeType, offset: int) -> tuple[str, ...]:
 
 
 @cached_by_code
-def rebinds_cells(code: CodeType) -> bool:
-    """Whether it, or a function within it, gives a second value to a variable that an inner function reads."""
-    for name in code.co_cellvars:
-        flow = flow_of(code)
-        stores = flow.places("STORE_DEREF", name=name)
-        if stores and (name in code.co_varnames or any(stores & flow.reached_from(store) for store in stores)):
-            return True
-        if any(map(is_comprehension, _writers(code, name))):
-            return True
-    return any(map(rebinds_cells, inner_codes(code)))
+def readers_of_items(code: CodeType, offset: int) -> tuple[CodeType, ...]:
+    """The inner functions that read an item of a loop around this offset."""
+    items = {name for name in code.co_cellvars if use_of(code, name, offset).kind is Kind.ITEM}
+    return tuple(inner for inner in inner_codes(code) if not items.isdisjoint(inner.co_freevars))
 
 
 @cached_by_code

@@ -181,9 +181,10 @@ class _JobBase:
         if undo is not None and not callable(undo):
             raise Misuse("`undo` must be a function that takes the step's value.")
         if undo is not None:
-            undo = Closure(undo, _arguments_of_undo(undo, args), self._results)
+            undo = Closure(undo, _arguments_of_undo(undo, args), self._frame, self._results)
         uses = dict(uses) if isinstance(uses, Mapping) else uses
-        return functools.partial(self._step_call, name, Closure(function, args), undo, retries, timeout, uses)
+        closure = Closure(function, args, self._frame)
+        return functools.partial(self._step_call, name, closure, undo, retries, timeout, uses)
 
     @_checks_arguments
     def _step_call(

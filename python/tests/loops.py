@@ -980,8 +980,63 @@ async def helpers_that_the_loop_counts(job: Any, mail: Mail) -> None:
 @refused
 async def in_a_long_list(job: Any, mail: Mail) -> None:
     await asyncio.gather(
-        *[job.step(f"m {n}", lambda items: items[-1](), [*range(500), lambda: mail(n)]) for n in NAMES]
+        *[job.step(f"m {n}", lambda items: items[-1](), [*range(5_000), lambda: mail(n)]) for n in NAMES]
     )
+
+
+@refused
+async def behind_many_objects(job: Any, mail: Mail) -> None:
+    def run(rows: Any) -> Any:
+        return rows[-1][0].run()
+
+    rows = [[[row]] for row in range(5_000)]
+    await asyncio.gather(*[job.step(f"m {n}", run, [*rows, [Tool(lambda: mail(n))]]) for n in NAMES])
+
+
+@refused
+def behind_many_objects_of_an_undo(job: Any, mail: Mail) -> None:
+    for n in NAMES:
+        rows = [*([row] for row in range(5_000)), lambda: mail(f"sorry, {n}")]
+        job.step(f"m {n}", mail, n, undo=functools.partial(lambda rows, _: rows[-1](), rows))
+
+
+@refused
+async def functions_of_a_generator_that_has_ended(job: Any, mail: Mail) -> None:
+    for index, function in enumerate(list(lambda: mail(n) for n in NAMES)):  # noqa: C400
+        await job.step(f"m {index}", function)
+
+
+@refused
+def helpers_of_a_generator_that_has_ended(job: Any, mail: Mail) -> None:
+    run_all(tuple(lambda: job.step("m", mail, n) for n in NAMES))
+
+
+@refused
+def functions_that_a_generator_has_yielded(job: Any, mail: Mail) -> None:
+    def functions() -> Any:
+        for n in NAMES:
+            yield lambda: mail(n)
+
+    for function in [*functions()]:
+        job.step("m", function)
+
+
+@right
+def functions_of_a_lazy_generator_that_stay_alive(job: Any, mail: Mail) -> None:
+    kept = []
+    for function in (lambda: mail(n) for n in NAMES):
+        kept.append(function)
+        job.step("m", function)
+
+
+def build_tools(mail: Mail) -> list[Tool]:
+    return [Tool(lambda: mail(n)) for n in NAMES]
+
+
+@refused
+async def in_objects_from_a_function_of_the_module(job: Any, mail: Mail) -> None:
+    for tool in build_tools(mail):
+        await job.step("m", tool.run)
 
 
 @right

@@ -135,7 +135,7 @@ async def helper_that_is_awaited(job: AsyncJob, mail: Mail) -> None:
         *(nested_steps, helper_that_is_awaited),
     ],
 )
-def test_each_step_acts_on_its_own_item(pool: Pool, program: Any) -> None:
+def test_each_step_acts_on_its_own_item(pool: Pool, program: Any, caplog: pytest.LogCaptureFixture) -> None:
     mailed: list[str] = []
 
     async def handler(_: None, job: AsyncJob) -> None:
@@ -144,6 +144,7 @@ def test_each_step_acts_on_its_own_item(pool: Pool, program: Any) -> None:
     pool.start(handler)
     pool.result(pool.submit(maxRetries=0))
     assert sorted(mailed) == sorted(NAMES)
+    assert "may read the variable" not in caplog.text
 
 
 def test_a_function_that_reaches_step_after_its_loop_fails_before_any_effect(pool: Pool) -> None:
@@ -213,6 +214,26 @@ def test_a_loop_whose_item_cannot_be_kept_fails_before_any_effect(pool: Pool, pr
     assert "reads the variable" in record["error"]["message"]
 
 
+@pytest.mark.parametrize(
+    "program",
+    [
+        *(loops.in_a_list, loops.in_a_tuple_from_a_generator, loops.in_a_bound_method, loops.in_a_coroutine),
+        *(loops.in_an_object_for_a_helper, loops.in_objects_of_an_earlier_loop, loops.in_a_list_of_an_earlier_loop),
+        *(loops.in_an_object_for_a_thread, loops.in_an_object_of_an_anyio_group, loops.in_an_object_of_a_while_loop),
+        *(loops.helpers_that_are_gathered, loops.helpers_that_are_called_after_the_loop, loops.helpers_in_a_queue),
+        *(loops.lambdas_that_call_the_job, loops.a_helper_from_before_the_loop, loops.helpers_of_an_inner_loop),
+        *(loops.threads_that_start_after_the_loop, loops.functions_of_a_generator_that_has_ended),
+        *(loops.in_objects_from_a_function_of_the_module, loops.in_an_object_from_before_the_loop),
+    ],
+)
+def test_a_loop_that_has_ended_after_one_item_is_not_refused(
+    pool: Pool, program: loops.Program, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(loops, "NAMES", ["only"])
+    record, mailed = run_loop(pool, program)
+    assert (record.get("error"), mailed) == (None, ["only"])
+
+
 def test_a_late_read_of_a_value_that_may_be_constant_only_warns(pool: Pool, caplog: pytest.LogCaptureFixture) -> None:
     async def program(job: Any, mail: Mail) -> None:
         calls, settings = [], {"send": mail}
@@ -233,6 +254,22 @@ def test_a_late_read_of_a_value_that_may_be_constant_only_warns(pool: Pool, capl
 def test_a_helper_that_may_be_of_an_earlier_round_gets_a_warning(pool: Pool, caplog: pytest.LogCaptureFixture) -> None:
     run_loop(pool, loops.a_helper_of_an_earlier_round)
     assert "in a_helper_of_an_earlier_round() may read the variable 'n' after" in caplog.text
+
+
+def test_a_helper_that_begins_beside_its_running_loop_gets_a_warning(
+    pool: Pool, caplog: pytest.LogCaptureFixture
+) -> None:
+    def pausing(job: Any, mail: Mail) -> None:
+        may_begin, futures = threading.Event(), []
+        with ThreadPoolExecutor(1, initializer=may_begin.wait) as executor:
+            for index, name in enumerate("ab"):
+                futures.append(executor.submit(lambda index=index: job.step(f"m {index}", mail, name)))  # type: ignore[misc]
+                if index == 1:
+                    may_begin.set()
+                    futures[-1].result()
+
+    run_loop(pool, pausing)
+    assert "in pausing() may read the variable 'name' after" in caplog.text
 
 
 def test_a_loop_that_waits_for_its_threads_shares_its_item(pool: Pool) -> None:
