@@ -19,6 +19,7 @@ from uuid import UUID
 from . import _models, _read_back
 from ._annotations import is_any, is_record, is_union, late_fields, member_type, members_of, types_in, unwrapped
 from ._annotations import is_model as is_model
+from ._attributes import warn_of_change
 from ._codecs import BY_CLASS, codec_for
 from ._models import SURROGATE
 from .errors import MeshError, path_to, unrepresentable
@@ -234,7 +235,7 @@ def _warn_if_ambiguous(data: Any, classes: list[type], path: str) -> None:
             if _plain(_typed(data, kind, path), path, (), None) == data:
                 names.append(kind.__name__)
     if len(names) > 1:
-        _read_back.warn_of_change(path, f"may be {' or '.join(names)}. Give each class a Literal field of its own")
+        warn_of_change(path, f"may be {' or '.join(names)}. Give each class a Literal field of its own")
 
 
 def _takes_late_fields(path: str) -> bool:

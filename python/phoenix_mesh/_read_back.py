@@ -10,17 +10,17 @@ whose work is paid for.
 import contextlib
 import dataclasses
 import functools
-import re
+import inspect
 import typing
 from collections import Counter, abc
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from ._annotations import is_model, is_union, late_fields, member_type, types_in, unwrapped
-from ._attributes import is_cache, is_clock_reading, is_lazy, is_live, is_reply
+from ._attributes import final_default, is_cached_property, is_live, is_reply, warn_of_change
 from ._codecs import codec_for
-from ._logs import log
 from ._models import COLLECTIONS, SCALARS, is_empty, is_object, is_root, members_in, written_keys
+from ._subclasses import state_of
 from .errors import path_to, unrepresentable
 
 # Stands for the copy where the receiver gets only JSON, or no value at all.
@@ -32,12 +32,8 @@ class _Change(NamedTuple):
     path: str
     copy: Any
     problem: str
-    is_certain: bool = False
-    """It counts even if each copy has another value."""
-    is_tolerated: bool = False
+    is_tolerated: bool
     """It is logged instead of refused."""
-    is_written: bool = False
-    """The JSON has the value, so the class has replaced it."""
 
 
 def check(value: Any, path: str, is_input: bool, read_back: abc.Callable[[Any], Any]) -> None:
@@ -46,6 +42,38 @@ def check(value: Any, path: str, is_input: bool, read_back: abc.Callable[[Any], 
 
 def _private_of(value: Any) -> dict[str, Any]:
     return (value.__pydantic_private__ or {}) if is_model(type(value)) else {}
+
+
+def _parts_of(value: Any) -> dict[str, Any]:
+    """The fields and all other attributes. Writing the JSON may itself fill a cached property."""
+    kind, fields = type(value), dict(members_in(value))
+    state = (vars(value) if is_model(kind) else state_of(value)) if is_object(kind) else {}
+    others = {name: one for name, one in state.items() if name not in fields and not is_cached_property(kind, name)}
+    return fields | _private_of(value) | others
+
+
+def _hides_parts(value: Any) -> bool:
+    """Whether an object within the value has a part that `==` may ignore."""
+    kind: Any = type(value)
+    if (names := _compared_names(kind)) is None:
+        members = [one for _, one in members_in(value)]
+    else:
+        state = vars(value) if is_model(kind) else state_of(value)
+        if not names or not state.keys() <= names:
+            return True
+        members = [*state.values(), *(getattr(value, "__pydantic_extra__", None) or {}).values()]
+    return any(_hides_parts(one) for one in members if type(one) not in SCALARS)
+
+
+@functools.lru_cache(maxsize=1024)
+def _compared_names(kind: Any) -> frozenset[str] | None:
+    """The fields that an object's `==` is known to compare. None for any other class."""
+    if not is_object(kind):
+        return None
+    if is_model(kind):
+        return frozenset(kind.model_fields if kind.__eq__.__module__ == "pydantic.main" else ())
+    is_generated = inspect.isfunction(kind.__eq__) and kind.__eq__.__code__.co_filename == "<string>"
+    return frozenset(one.name for one in dataclasses.fields(kind) if one.compare and is_generated)
 
 
 class _Checker:
@@ -57,56 +85,58 @@ class _Checker:
         if id(value) in self._checked:
             return
         self._checked.add(id(value))
-        if not (changes := self._compare(value, path)):
-            return
-        # Two copies differ where the class makes a value for each instance, such as an id or a time.
-        others = {one.path: one.copy for one in self._compare(value, path)}
+        changes = self._compare(value, path)
+        if serious := [one for one in changes if not one.is_tolerated]:
+            # Two copies differ where a validator makes a value for each instance, such as a salt.
+            others = {one.path: one.copy for one in self._compare(value, path)}
+            for one in serious:
+                if _is_same(one.copy, others.get(one.path, _MISSING)):
+                    raise unrepresentable(one.path, one.problem)
         for one in changes:
-            is_stable = one.is_certain or _is_same(one.copy, others.get(one.path, _MISSING))
-            if is_stable and not one.is_tolerated:
-                raise unrepresentable(one.path, one.problem)
-            if one.is_tolerated or one.is_written:
-                warn_of_change(re.sub(r"\[[^]]*]", "[…]", one.path), one.problem)
+            warn_of_change(one.path, one.problem)
 
     def _compare(self, value: Any, path: str) -> list[_Change]:
         copy = _MISSING
         with contextlib.suppress(Exception):
-            copy = copy if is_reply(type(value)) else self._read_back(value)
-        if _is_equal(value, copy):
+            copy = self._read_back(value)
+        if _is_equal(value, copy) and not _hides_parts(value):
             return []
         return list(self._in_object(value, copy if _has_same_class(value, copy) else _MISSING, path, ()))
 
     def _in_object(self, value: Any, copy: Any, path: str, parents: tuple[int, ...]) -> abc.Iterator[_Change]:
         kind: Any = type(value)
-        keys, copies = written_keys(value), dict(members_in(copy))
-        effect = f"so {kind.__name__} would read another value"
-        for name, one in _compared_members(value).items():
-            place = path if is_root(kind) else path_to(path, name)
+        keys, copies, compared = written_keys(value), _parts_of(copy), _compared_members(value) | _private_of(value)
+        is_lenient = is_reply(kind) or _is_equal(value, copy)
+        for name, one in _parts_of(value).items():
+            place = path if is_root(kind) and name == "root" else path_to(path, name)
             its = copies.get(name, _MISSING)
-            if self._is_input and name in late_fields(kind):
-                if copy is not _MISSING and not _is_same(one, its) and not is_clock_reading(its):
-                    yield _Change(place, its, f"has init=False, {effect}. Let the constructor take it. {_AS_JSON}")
-            elif name in keys:
-                changes = self._in_member(one, its, place, (kind, name), (*parents, id(value)))
+            is_tolerated = is_lenient or name not in compared
+            if name in keys and not (self._is_input and name in late_fields(kind)):
                 is_default = type(one) in SCALARS | {datetime} and _is_default(value, name)
-                is_tolerated = is_default or _is_shuffled(one, its)
-                yield from (change._replace(is_tolerated=True) if is_tolerated else change for change in changes)
-            elif self._is_input and copy is not _MISSING and not _is_same(one, its):
-                is_set = name in getattr(value, "model_fields_set", ())
-                # The receiver makes a default of its own.
-                if is_set or not isinstance(one, abc.Hashable) or not is_model(kind):
-                    yield _Change(place, its, f"is left out of the JSON, {effect}. {_AS_JSON}", is_set)
-        for name, one in _private_of(value).items() if copy is not _MISSING else ():
-            its = _private_of(copy).get(name, _MISSING)
-            is_own = is_cache(kind, name) or (its is None and is_lazy(kind, name)) or is_clock_reading(its)
-            if not is_own and not _is_same(one, its):
-                yield _Change(path_to(path, name), its, f"is private, {effect}. Make it a field. {_AS_JSON}")
+                is_tolerated = is_tolerated or is_default or _is_shuffled(one, its)
+                for change in self._in_member(one, its, place, (kind, name), (*parents, id(value))):
+                    yield change._replace(is_tolerated=True) if is_tolerated else change
+            elif copy is not _MISSING and not _is_same(one, its):
+                is_lost = not is_tolerated and self._is_lost(value, name, one, its)
+                yield _Change(place, _MISSING, _problem_of_part(value, name), not is_lost)
+
+    def _is_lost(self, owner: Any, name: str, value: Any, copy: Any) -> bool:
+        """Whether a part that does not travel holds data which the receiver's class cannot make again."""
+        if all(map(is_live, [one for _, one in members_in(value)] or [value])):
+            return False
+        if name not in _private_of(owner):
+            if not self._is_input:
+                return False
+            if is_model(type(owner)):
+                return not _is_default(owner, name)
+        kind: type = type(owner)
+        return _is_equal(final_default(kind, name), copy)
 
     def _in_member(
         self, value: Any, copy: Any, path: str, field: tuple[type, str], parents: tuple[int, ...]
     ) -> abc.Iterator[_Change]:
         kind = type(value)
-        if _is_equal(value, copy) or id(value) in parents or codec_for(kind):
+        if (_is_equal(value, copy) and not _hides_parts(value)) or id(value) in parents or codec_for(kind):
             return
         if is_object(kind) and _has_same_class(value, copy):
             yield from self._in_object(value, copy, path, parents)
@@ -114,13 +144,22 @@ class _Checker:
         items = _paired_items(value, copy)
         if copy is not _MISSING and (problem := _problem_of(value, copy, field, items is not None)):
             is_tolerated = not self._is_input or _loses_only_its_class(value, copy, field)
-            yield _Change(path, copy, f"{problem}. {_AS_JSON}", is_tolerated=is_tolerated, is_written=True)
+            yield _Change(path, copy, f"{problem}. {_AS_JSON}", is_tolerated)
         if is_object(kind):
             self.check(value, path)
             return
         for key, one, its in items or ((key, one, _MISSING) for key, one in members_in(value)):
             if type(one) not in SCALARS or (its is not _MISSING and not _is_equal(one, its)):
                 yield from self._in_member(one, its, path_to(path, key), field, (*parents, id(value)))
+
+
+def _problem_of_part(owner: Any, name: str) -> str:
+    effect = f"so {type(owner).__name__} would read another value"
+    if name in late_fields(type(owner)):
+        return f"has init=False, {effect}. Let the constructor take it. {_AS_JSON}"
+    if name in dict(members_in(owner)):
+        return f"is left out of the JSON, {effect}. {_AS_JSON}"
+    return f"is {'private' if name in _private_of(owner) else 'not a field'}, {effect}. Make it a field. {_AS_JSON}"
 
 
 def _problem_of(value: Any, copy: Any, field: tuple[type, str], has_items: bool) -> str | None:
@@ -142,11 +181,6 @@ def _loses_only_its_class(value: Any, copy: Any, field: tuple[type, str]) -> boo
         return False
     names = dict(members_in(copy))
     return is_model(field[0]) or all(name in names or is_empty(one) for name, one in _compared_members(value).items())
-
-
-@functools.lru_cache(maxsize=1024)
-def warn_of_change(path: str, problem: str) -> None:
-    log.warning("A value arrives changed: %s %s.", path, problem)
 
 
 def _is_default(value: Any, name: str) -> bool:
@@ -223,15 +257,13 @@ def _is_equal(value: Any, copy: Any) -> bool:
 
 
 def _is_same(value: Any, copy: Any, parents: tuple[int, ...] = ()) -> bool:
-    """Compares what is not in the JSON. Live objects do not count, because the receiver has its own."""
-    if _is_equal(value, copy) or id(value) in parents or (value is not _MISSING and is_live(value)):
+    """Compares what is not in the JSON, which may refer to its owner."""
+    if _is_equal(value, copy) or id(value) in parents:
         return True
     parents = (*parents, id(value))
     if is_object(type(value)):
-        members, copies = (_compared_members(one) | _private_of(one) for one in (value, copy))
-        pairs = ((one, copies.get(name, _MISSING)) for name, one in members.items())
+        copies = _parts_of(copy)
+        pairs = ((one, copies.get(name, _MISSING)) for name, one in _parts_of(value).items())
         return _has_same_class(value, copy) and all(_is_same(*pair, parents) for pair in pairs)
-    if (items := _paired_items(value, copy)) is not None:
-        return all(_is_same(one, its, parents) for _, one, its in items)
-    held = [one for _, one in members_in(value)]
-    return bool(held) and all(map(is_live, held))
+    items = _paired_items(value, copy)
+    return items is not None and all(_is_same(one, its, parents) for _, one, its in items)

@@ -2,6 +2,7 @@
 
 import dataclasses
 import enum
+import functools
 import json
 import sys
 import threading
@@ -20,7 +21,7 @@ import typing_extensions
 from cluster import Proxy
 from workers import Pool
 
-from phoenix_mesh import Job, Mesh, MeshError
+from phoenix_mesh import Job, Mesh, MeshError, _attributes
 from phoenix_mesh._data import from_plain, to_plain
 
 
@@ -255,7 +256,7 @@ class Session(pydantic.BaseModel):
     _initial: str = ""
     _opened: uuid.UUID = pydantic.PrivateAttr(default_factory=uuid.uuid4)
     _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
-    _row_cache: dict[int, int] = {}
+    _rows: dict[int, int] = {}
     _length: int | None = None
 
     def model_post_init(self, _: Any) -> None:
@@ -266,9 +267,20 @@ class Session(pydantic.BaseModel):
         self._length = self._length or len(self.user)
         return self._length
 
-    def holding(self, token: Any) -> "Session":
-        self._token = token
-        return self
+
+def holding(token: Any) -> Session:
+    session = Session()
+    session._token = token
+    return session
+
+
+def changed_paths(caplog: pytest.LogCaptureFixture) -> list[str]:
+    return [one.split()[4] for one in caplog.messages]
+
+
+@pytest.fixture(autouse=True)
+def _forget_warnings() -> None:
+    _attributes._warn_once.cache_clear()
 
 
 class Team(pydantic.BaseModel):
@@ -288,7 +300,7 @@ class Visit:
 @pytest.mark.parametrize("path", ["data", "result", "part"])
 @pytest.mark.parametrize("token", ["tea", 0, Size.SMALL, [NOON], {"tenant": "a", "lock": threading.Lock()}, SECRET])
 def test_a_private_attribute_that_would_be_lost_is_refused(path: str, token: Any) -> None:
-    session = Session().holding(token)
+    session = holding(token)
     places = {"": session, r"\[0\]": [session], ".session": Visit(session), ".held.a": Holder(held={"a": session})}
     for place, value in places.items():
         with pytest.raises(MeshError, match=f"ERR_UNREPRESENTABLE: .* {path}{place}._token is private"):
@@ -297,15 +309,76 @@ def test_a_private_attribute_that_would_be_lost_is_refused(path: str, token: Any
 
 
 @pytest.mark.parametrize("path", ["data", "result"])
-def test_a_private_attribute_that_the_receiver_makes_itself_is_accepted(path: str) -> None:
-    used = Session()
-    used._row_cache[1] = used.length
-    for session in (Session(), used, Session().holding(threading.Lock()), Session().holding([print])):
-        assert to_plain(session, path) == {"user": "ada"}
+def test_a_private_attribute_that_the_receiver_may_make_itself_is_logged_once(
+    path: str, caplog: pytest.LogCaptureFixture
+) -> None:
     assert to_plain(Team(name="a", sessions=[Session()]), path) == {"name": "a", "sessions": [{"user": "ada"}]}
+    assert set(changed_paths(caplog)) == {f"{path}.sessions[…].{name}" for name in ("_token", "_opened", "_lock")}
+    caplog.clear()
+    used = Session()
+    used._rows[1] = used.length
     used.user = "bob"
-    with pytest.raises(MeshError, match=r"\._initial is private"):
-        to_plain(used, path)
+    for session in (Session(), used, used, holding(threading.Lock()), holding([print])):
+        assert to_plain(session, path) == {"user": session.user}
+    names = ("_opened", "_lock", "_initial", "_rows", "_length", "_token")
+    assert changed_paths(caplog) == [f"{path}.{name}" for name in names]
+
+
+@pytest.mark.parametrize("name", ["_cache", "_cached_user", "_tenant"])
+def test_the_name_of_an_attribute_does_not_matter(name: str) -> None:
+    value = type("Named", (pydantic.BaseModel,), {name: None, "__module__": __name__})()
+    setattr(value, name, "a")
+    with pytest.raises(MeshError, match=f"data.{name} is private"):
+        to_plain(value, "data")
+
+
+@pytest.mark.parametrize("path", ["data", "result"])
+def test_a_part_that_equality_ignores_is_logged(path: str, caplog: pytest.LogCaptureFixture) -> None:
+    @dataclasses.dataclass(frozen=True)
+    class Line:
+        count: int = dataclasses.field(default=1, compare=False)
+
+        def __post_init__(self) -> None:
+            object.__setattr__(self, "count", self.count * 2)
+
+        @functools.cached_property
+        def text(self) -> str:
+            return str(self.count)
+
+    class Order(pydantic.BaseModel):
+        lines: list[Line]
+
+    class Keyed(pydantic.BaseModel):
+        _note: str = ""
+
+        def __eq__(self, other: object) -> bool:
+            return True
+
+    order: Any = Order(lines=[Line()])
+    keyed = Keyed()
+    order._origin = keyed._note = vars(order.lines[0])["label"] = order.lines[0].text
+    assert to_plain([order, keyed], path) == [{"lines": [{"count": 2}]}, {}]
+    assert changed_paths(caplog) == [
+        f"{path}[…].{one}" for one in ("lines[…].count", "lines[…].label", "_origin", "_note")
+    ]
+
+
+def test_a_field_that_does_not_travel_is_logged_if_its_class_makes_it(caplog: pytest.LogCaptureFixture) -> None:
+    @dataclasses.dataclass(frozen=True)
+    class Ticket:
+        id: uuid.UUID = dataclasses.field(init=False, default_factory=uuid.uuid4)
+        code: str | None = dataclasses.field(init=False, default=None)
+
+        def issue(self) -> "Ticket":
+            object.__setattr__(self, "code", "a")
+            return self
+
+    class Traced(pydantic.BaseModel):
+        span: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4, exclude=True)
+
+    to_plain([Ticket().issue(), Traced()], "data")
+    to_plain(Traced(span=uuid.uuid4()), "result")
+    assert changed_paths(caplog) == ["data[…].id", "data[…].code", "data[…].span", "result.span"]
 
 
 @dataclasses.dataclass
@@ -345,7 +418,7 @@ def test_such_a_field_is_carried_within_a_model() -> None:
 
 
 def test_every_way_to_a_handler_and_back_follows_the_rules(pool: Pool, proxy: Proxy) -> None:
-    secret, cart = Session().holding("tea"), Cart([1])
+    secret, cart = holding("tea"), Cart([1])
     cart.paid = date(2030, 1, 2)
     given = (Cart([1]), {2: -0.0, 1: 1.0}, {"b": 1, "__proto__": 2}, {(1, "a")})
 
@@ -439,7 +512,7 @@ def test_a_default_that_the_receiver_makes_or_validates_is_sent(caplog: pytest.L
     post.text()
     now[0] += 1
     assert to_plain(post, "data")["tags"] == ["b", "a"]
-    assert [one.split()[4] for one in caplog.messages] == ["data.tags[…]", "data.at"]
+    assert changed_paths(caplog) == ["data.tags[…]", "data.at", "data._created", "data._text"]
 
 
 def test_a_change_that_may_be_intended_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
