@@ -58,10 +58,12 @@ class Request:
     """For how many seconds the gateway may send nothing."""
 
     def __post_init__(self) -> None:
+        self.plain: Any = None
         if isinstance(self.data, bytes | bytearray | memoryview):
             self.content, self.headers["content-type"] = bytes(self.data), _BYTES
         elif self.data is not None:
-            self.content = json.dumps(to_plain(self.data, "data"), ensure_ascii=False, separators=(",", ":")).encode()
+            self.plain = to_plain(self.data, "data")
+            self.content = json.dumps(self.plain, ensure_ascii=False, separators=(",", ":")).encode()
             self.headers["content-type"] = "application/json"
         else:
             self.content = b""

@@ -16,7 +16,7 @@ from pathlib import PurePath
 from typing import Any, TypeVar
 from uuid import UUID
 
-from . import _models, _read_back
+from . import _fields_set, _models, _read_back
 from ._annotations import is_any, is_record, is_union, late_fields, member_type, members_of, types_in, unwrapped
 from ._annotations import is_model as is_model
 from ._attributes import warn_of_change
@@ -161,8 +161,18 @@ def _key(key: object, path: str) -> str:
     return plain if isinstance(plain, str) else json.dumps(plain)
 
 
-def from_plain(data: Any, annotation: Any, path: str = "data") -> Any:
-    """Builds what the annotation says, and never takes a class from the data. Raises ERR_VALIDATION."""
+def from_plain(data: Any, annotation: Any, path: str = "data", unset: Any = None) -> Any:
+    """Builds what the annotation says, and never takes a class from the data. Raises ERR_VALIDATION.
+
+    `unset` is the message's extension that lists the unset fields of its models.
+    """
+    value = _from_plain(data, annotation, path)
+    if value is not data and _has_optional_fields(annotation):
+        _fields_set.restore(value, data, unset)
+    return value
+
+
+def _from_plain(data: Any, annotation: Any, path: str) -> Any:
     if type(data) is dict and annotation is not Any and len(classes := _classes_of_union(annotation)) > 1:
         _warn_if_ambiguous(data, classes, path)
     if _has_large_integer([data]):
@@ -219,6 +229,11 @@ def _cached(function: abc.Callable[[Any], T]) -> abc.Callable[[Any], T]:
 @_cached
 def _has_late_fields(annotation: Any) -> bool:
     return any(map(late_fields, types_in(annotation, enters_models=True)))
+
+
+@_cached
+def _has_optional_fields(annotation: Any) -> bool:
+    return any(_fields_set.optional_fields(one) for one in types_in(annotation, enters_models=True) if is_model(one))
 
 
 @_cached

@@ -11,6 +11,7 @@ from ._annotations import resolve, signature_of, unwrapped
 from ._attempt import Event, Unstorable
 from ._channel import data_in
 from ._data import from_plain
+from ._fields_set import EXTENSION
 from ._schemas import input_schema, output_schema
 from .errors import MeshError
 
@@ -64,6 +65,6 @@ class Handler:
         if data == {} and unwrapped(annotation) is type(None):
             return None
         try:
-            return from_plain(data, annotation)
+            return from_plain(data, annotation, unset=event.get(EXTENSION))
         except MeshError as error:
             raise Unstorable from error

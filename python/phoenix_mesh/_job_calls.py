@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from . import _fields_set
 from ._call import ANSWER_SECONDS, GRACE_SECONDS, Call, Request, Session, parse
 from ._data import from_plain
 from ._drivers import Emit, Operation
@@ -18,6 +19,9 @@ from .records import JobRecord, JobUpdate, NotifyStatus, ProgressUpdate, StateUp
 
 # Below the idle timeouts of common proxies.
 POLL_SECONDS = 20.0
+
+# Only a CloudEvent has extensions. These are the attributes of a plain call, and the query overrides the id and type.
+_AS_EVENT = {"ce-specversion": "1.0", "ce-id": "-", "ce-source": "/http", "ce-type": "phoenix.agent.message.send"}
 
 _log = logging.getLogger("phoenix_mesh")
 
@@ -31,7 +35,10 @@ def submit(session: Session, agent: str, data: object, options: Mapping[str, Any
 
     def request(rerun: bool | None) -> Request:
         query = query_of({**options, "id": job.id, "timeout": None, "rerun": rerun})
-        return Request("POST", f"/replicated/jobs/{segment(agent)}?{query}", data)
+        made = Request("POST", f"/replicated/jobs/{segment(agent)}?{query}", data)
+        if unset := _fields_set.describe(data, made.plain):
+            made.headers |= _AS_EVENT | {f"ce-{_fields_set.EXTENSION}": unset}
+        return made
 
     receipt = None
     if options.get("rerun"):
@@ -125,6 +132,7 @@ class JobCalls:
     def notify(self, name: str, data: object, id: str | None, timeout: Duration | None) -> Operation[NotifyStatus]:
         query = query_of({"id": str(uuid.uuid4()) if id is None else id})
         request = Request("POST", f"{self._path}/notify/{segment(name, 'The name of a notification')}?{query}", data)
+        _fields_set.warn_of_unset(data, request.plain)
         _, receipt = yield from self.call("Notifying", timeout).ask(request)
         status: NotifyStatus = receipt["status"]
         return "stored" if status == "duplicate" and id is None else status

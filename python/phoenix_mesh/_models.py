@@ -218,6 +218,14 @@ def is_object(kind: type) -> bool:
     return is_model(kind) or dataclasses.is_dataclass(kind)
 
 
+def is_flat(value: Any) -> bool:
+    """Whether this is a scalar, or a list or dict of scalars. A search for objects can skip it."""
+    kind = type(value)
+    if kind is list or kind is dict:
+        return SCALARS.issuperset(map(type, value if kind is list else value.values()))
+    return kind in SCALARS
+
+
 def is_empty(value: Any) -> bool:
     return value is None or (isinstance(value, abc.Sized) and len(value) == 0)
 

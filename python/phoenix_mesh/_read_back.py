@@ -19,7 +19,8 @@ from typing import Any, NamedTuple
 from ._annotations import is_model, is_union, late_fields, member_type, types_in, unwrapped
 from ._attributes import final_default, is_cached_property, is_live, is_reply, warn_of_change
 from ._codecs import codec_for
-from ._models import COLLECTIONS, SCALARS, is_empty, is_object, is_root, members_in, written_keys
+from ._fields_set import set_names
+from ._models import COLLECTIONS, SCALARS, is_empty, is_flat, is_object, is_root, members_in, written_keys
 from ._subclasses import state_of
 from .errors import path_to, unrepresentable
 
@@ -62,7 +63,7 @@ def _hides_parts(value: Any) -> bool:
         if not names or not state.keys() <= names:
             return True
         members = [*state.values(), *(getattr(value, "__pydantic_extra__", None) or {}).values()]
-    return any(_hides_parts(one) for one in members if type(one) not in SCALARS)
+    return any(_hides_parts(one) for one in members if not is_flat(one))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -185,13 +186,12 @@ def _loses_only_its_class(value: Any, copy: Any, field: tuple[type, str]) -> boo
 
 def _is_default(value: Any, name: str) -> bool:
     """A model does not validate its defaults, so the receiver is the first to do that."""
-    return is_model(type(value)) and name not in value.model_fields_set
+    return is_model(type(value)) and name not in set_names(value)
 
 
 def _is_shuffled(value: Any, copy: Any) -> bool:
     """A validator such as `list(set(tags))` gives its items no fixed order."""
-    is_flat = type(value) is type(copy) is list and SCALARS.issuperset(map(type, value + copy))
-    return is_flat and Counter(value) == Counter(copy)
+    return type(value) is type(copy) is list and is_flat(value + copy) and Counter(value) == Counter(copy)
 
 
 def _is_like_set(value: Any, copy: Any, field: tuple[type, str]) -> bool:

@@ -34,6 +34,7 @@ from ._attributes import final_default, is_cached_property, is_live, warn_of_cha
 from ._classes import describe_type, find, find_type, name_of
 from ._codecs import BY_NAME, codec_for
 from ._data import MAX_DEPTH, is_json_scalar, is_numpy
+from ._fields_set import doubtful_names, set_names, watch
 from ._models import SECRET_ADVICE, adapter_for, is_secret
 from ._unavailable import LeftOut, Unavailable
 from .errors import MeshError, path_to
@@ -258,6 +259,7 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
     extra = model.__pydantic_extra__ or {}
     origin = kind.__pydantic_generic_metadata__["origin"]
     private = model.__pydantic_private__ or {}
+    given = set_names(model)
     encoded = _storable(private, path, parents, kind)
     return _instance(
         "model",
@@ -265,7 +267,8 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
         **_encode_fields(model, fields, path, parents),
         generic=origin and describe_type(kind),
         extra=_encode_dict(extra, path, parents),
-        unset=[_encode(name, path, ()) for name in (*fields, *extra) if name not in model.model_fields_set],
+        unset=[_encode(name, path, ()) for name in (*fields, *extra) if name not in given],
+        maybeUnset=doubtful_names(model),
         private=encoded,
         lostPrivate=_lost(kind, private, encoded, path),
     )
@@ -521,6 +524,7 @@ def _rebuild_model(kind: Any, stored: dict[str, Any], data: dict[str, Any]) -> A
     model = object.__new__(kind)
     object.__setattr__(model, "__dict__", fields)
     object.__setattr__(model, "__pydantic_fields_set__", {*names} - {*decode(data.get("unset", []))})
+    watch(model, data.get("maybeUnset", ()))
     private = decode(data.get("private", {}))
     for name, attribute in kind.__private_attributes__.items():
         if name not in private and (value := _default_of(attribute, fields)) is not dataclasses.MISSING:
