@@ -1,22 +1,22 @@
-"""Judges the parts of an object that its copy does not get, such as a private attribute.
+"""Tells data from the attributes of an object that its copy may not need.
 
-Nothing tells a cache from data that the program needs. A part counts as lost only if its class cannot make it again.
-Every other difference is logged.
+Nothing proves that an attribute is a cache. So these tests only choose between a refusal and a warning.
 """
 
-import dataclasses
 import dis
 import functools
 import inspect
 import re
-from collections import abc
+import time
+from datetime import date, datetime
 from enum import Enum
 from typing import Any
 
 from ._logs import log
 
+_CACHE = re.compile(r"_*(\w+_)?cache|_*cached_\w+")
+_DAY_SECONDS = 86_400
 _PROVIDERS = ("openai", "anthropic", "langchain_core", "litellm")
-_CONSTRUCTORS = ("__init__", "__post_init__", "model_post_init")
 
 
 def is_live(value: Any) -> bool:
@@ -32,26 +32,29 @@ def is_reply(kind: type) -> bool:
     return kind.__module__.partition(".")[0] in _PROVIDERS
 
 
+def is_clock_reading(value: Any) -> bool:
+    """Whether this is about the current time or date. Two readings of a coarse clock would pass for a constant."""
+    now = time.time()
+    if type(value) in (int, float):
+        return any(abs(value / unit - now) < _DAY_SECONDS for unit in (1, 1000))
+    if isinstance(value, date | str):
+        days = (datetime.fromtimestamp(now + offset).date().isoformat() for offset in (-_DAY_SECONDS, 0, _DAY_SECONDS))
+        return str(value).startswith(tuple(days))
+    return False
+
+
 @functools.lru_cache(maxsize=1024)
-def final_default(kind: type, name: str) -> Any:
-    """The attribute's default if that is constant data which no method replaces, and otherwise MISSING."""
-    declared = getattr(kind, "__private_attributes__", {}) | getattr(kind, "__dataclass_fields__", {})
-    default = declared[name].default if name in declared else inspect.getattr_static(kind, name, dataclasses.MISSING)
-    # The markers for a missing default, and descriptors such as slots, are live objects.
-    is_constant = isinstance(default, abc.Hashable) and not is_live(default)
-    members = (one for owner in kind.__mro__ for key, one in vars(owner).items() if key not in _CONSTRUCTORS)
-    is_final = is_constant and not is_reply(kind) and not any(_assigns(one, name) for one in members)
-    return default if is_final else dataclasses.MISSING
+def is_cache(kind: type, name: str) -> bool:
+    """Whether the attribute is named as a cache, or a property without a setter fills it."""
+    getters = (one.fget for one in _members_of(kind) if isinstance(one, property) and not one.fset)
+    return bool(_CACHE.fullmatch(name)) or any("STORE_ATTR" in _uses(one, name) for one in getters)
 
 
-def _assigns(member: Any, name: str) -> bool:
-    """A frozen class passes the name to `object.__setattr__()`."""
-    function = member.fget if isinstance(member, property) else member
-    code = getattr(inspect.unwrap(function), "__code__", None) if inspect.isfunction(function) else None
-    if code is None or name not in (*code.co_names, *code.co_consts):
-        return False
-    opnames = ("STORE_ATTR", "LOAD_CONST") if "__setattr__" in code.co_names else ("STORE_ATTR",)
-    return any(one.argval == name and one.opname in opnames for one in dis.get_instructions(code))
+@functools.lru_cache(maxsize=1024)
+def is_lazy(kind: type, name: str) -> bool:
+    """Whether a method reads and assigns the attribute, as one does that creates a client at its first use."""
+    functions = (one.fget if isinstance(one, property) else one for one in _members_of(kind))
+    return any(_uses(one, name) >= {"LOAD_ATTR", "STORE_ATTR"} for one in functions)
 
 
 def is_cached_property(kind: type, name: str) -> bool:
@@ -66,3 +69,15 @@ def warn_of_change(path: str, problem: str) -> None:
 @functools.lru_cache(maxsize=1024)
 def _warn_once(path: str, problem: str) -> None:
     log.warning("A value arrives changed: %s %s.", path, problem)
+
+
+def _members_of(kind: type) -> list[Any]:
+    constructors = ("__init__", "__post_init__", "model_post_init")
+    return [one for owner in kind.__mro__ for name, one in vars(owner).items() if name not in constructors]
+
+
+def _uses(function: Any, name: str) -> set[str]:
+    code = getattr(inspect.unwrap(function), "__code__", None) if inspect.isfunction(function) else None
+    if code is None or name not in code.co_names:
+        return set()
+    return {one.opname for one in dis.get_instructions(code) if one.argval == name}

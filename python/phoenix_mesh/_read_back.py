@@ -17,7 +17,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from ._annotations import is_model, is_union, late_fields, member_type, types_in, unwrapped
-from ._attributes import final_default, is_cached_property, is_live, is_reply, warn_of_change
+from ._attributes import is_cache, is_cached_property, is_clock_reading, is_lazy, is_live, is_reply, warn_of_change
 from ._codecs import codec_for
 from ._fields_set import set_names
 from ._models import COLLECTIONS, SCALARS, is_empty, is_flat, is_object, is_root, members_in, written_keys
@@ -88,7 +88,7 @@ class _Checker:
         self._checked.add(id(value))
         changes = self._compare(value, path)
         if serious := [one for one in changes if not one.is_tolerated]:
-            # Two copies differ where a validator makes a value for each instance, such as a salt.
+            # Two copies differ where the class makes a value for each instance, such as an id or a salt.
             others = {one.path: one.copy for one in self._compare(value, path)}
             for one in serious:
                 if _is_same(one.copy, others.get(one.path, _MISSING)):
@@ -119,19 +119,22 @@ class _Checker:
                     yield change._replace(is_tolerated=True) if is_tolerated else change
             elif copy is not _MISSING and not _is_same(one, its):
                 is_lost = not is_tolerated and self._is_lost(value, name, one, its)
-                yield _Change(place, _MISSING, _problem_of_part(value, name), not is_lost)
+                # A field that the program has set is lost, whatever the receiver makes in its place.
+                is_set = is_model(kind) and name in set_names(value)
+                yield _Change(place, _MISSING if is_set else its, _problem_of_part(value, name), not is_lost)
 
     def _is_lost(self, owner: Any, name: str, value: Any, copy: Any) -> bool:
-        """Whether a part that does not travel holds data which the receiver's class cannot make again."""
+        """Whether a part that does not travel holds data which the receiver's class would not make again."""
+        kind: type = type(owner)
         if all(map(is_live, [one for _, one in members_in(value)] or [value])):
             return False
-        if name not in _private_of(owner):
-            if not self._is_input:
-                return False
-            if is_model(type(owner)):
-                return not _is_default(owner, name)
-        kind: type = type(owner)
-        return _is_equal(final_default(kind, name), copy)
+        if name in _private_of(owner):
+            return not (is_cache(kind, name) or (copy is None and is_lazy(kind, name)) or is_clock_reading(copy))
+        if not self._is_input:
+            return False
+        if is_model(kind):
+            return not (_is_default(owner, name) and isinstance(value, abc.Hashable))
+        return not is_clock_reading(copy)
 
     def _in_member(
         self, value: Any, copy: Any, path: str, field: tuple[type, str], parents: tuple[int, ...]

@@ -30,7 +30,7 @@ from zoneinfo import ZoneInfo
 
 from . import _subclasses
 from ._annotations import is_model
-from ._attributes import final_default, is_cached_property, is_live, warn_of_change
+from ._attributes import is_cache, is_cached_property, is_lazy, is_live, is_reply, warn_of_change
 from ._classes import describe_type, find, find_type, name_of
 from ._codecs import BY_NAME, codec_for
 from ._data import MAX_DEPTH, is_json_scalar, is_numpy
@@ -260,7 +260,8 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
     origin = kind.__pydantic_generic_metadata__["origin"]
     private = model.__pydantic_private__ or {}
     given = set_names(model)
-    encoded = _storable(private, path, parents, kind)
+    encoded = _storable(private, path, parents, lambda _: True)
+    _warn_of_left_out(kind, private, encoded, path)
     return _instance(
         "model",
         origin or kind,
@@ -270,7 +271,7 @@ def _encode_model(model: Any, path: str, parents: tuple[int, ...]) -> Any:
         unset=[_encode(name, path, ()) for name in (*fields, *extra) if name not in given],
         maybeUnset=doubtful_names(model),
         private=encoded,
-        lostPrivate=_lost(kind, private, encoded, path),
+        lostPrivate=_lost(kind, private, encoded),
     )
 
 
@@ -294,12 +295,14 @@ def _encode_fields(owner: Any, fields: dict[str, Any], path: str, parents: tuple
             adapted.append(name)
     others = {name: one for name, one in _subclasses.state_of(owner).items() if name not in fields}
     is_plain = not any(map(_SPECIAL_KEY.fullmatch, encoded))
-    attributes = _storable(others, path, parents, type(owner))
+    has_default = functools.partial(_has_default, type(owner))
+    attributes = _storable(others, path, parents, has_default)
+    _warn_of_left_out(type(owner), filter(_is_name, others), attributes, path)
     return {
         "value": encoded if is_plain else _tagged("dict", [list(pair) for pair in encoded.items()]),
         "adapted": adapted,
         "attributes": attributes,
-        "lost": _lost(type(owner), filter(_is_name, others), attributes, path),
+        "lost": _lost(type(owner), filter(has_default, filter(_is_name, others)), attributes),
     }
 
 
@@ -308,10 +311,12 @@ def _field_adapter(kind: Any, name: str) -> Any:
     return adapter_for(fields[name].annotation)
 
 
-def _storable(attributes: Mapping[str, Any], path: str, parents: tuple[int, ...], owner: type | None = None) -> Any:
+def _storable(
+    attributes: Mapping[str, Any], path: str, parents: tuple[int, ...], is_needed: Callable[[str], bool] | None = None
+) -> Any:
     """Attributes that are not fields may hold a lock, a client or the owner's parent. Those are left out.
 
-    Data that cannot be stored is refused if the class `owner` cannot make it again.
+    Data that cannot be stored is refused if it `is_needed`, because the copy would silently have a default instead.
     """
     encoded = {}
     for name, value in attributes.items():
@@ -319,8 +324,7 @@ def _storable(attributes: Mapping[str, Any], path: str, parents: tuple[int, ...]
             if _is_name(name):
                 encoded[name] = _encode(value, path_to(path, name), parents)
         except MeshError as error:
-            is_data = isinstance(error, _Unsupported) and not error.is_live
-            if is_data and owner and final_default(owner, name) is not dataclasses.MISSING:
+            if isinstance(error, _Unsupported) and not error.is_live and is_needed and is_needed(name):
                 raise
     return encoded
 
@@ -329,22 +333,26 @@ def _is_name(name: object) -> bool:
     return isinstance(name, str) and name.isidentifier() and not name.startswith("__")
 
 
-def _lost(kind: type, names: Iterable[str], stored: dict[str, Any], path: str) -> list[str]:
-    """The attributes that were left out, and that the class cannot make again. The other left-out ones are logged."""
-    lost = []
+def _warn_of_left_out(kind: type, names: Iterable[str], stored: dict[str, Any], path: str) -> None:
     for name in names:
-        if name in stored or is_cached_property(kind, name):
-            continue
-        if final_default(kind, name) is dataclasses.MISSING:
-            problem = f"cannot be stored, so a step's {kind.__name__} has only what its class gives it there"
-            warn_of_change(path_to(path, name), problem)
-        else:
-            lost.append(name)
-    return lost
+        if name not in stored and not is_cached_property(kind, name):
+            warn_of_change(path_to(path, name), f"cannot be stored, so a step's {kind.__name__} does not keep it")
 
 
-def _stand_ins(kind: type, names: Iterable[str]) -> dict[str, Any]:
-    return {name: LeftOut(f"{kind.__name__}.{name}") for name in names}
+def _lost(kind: type, names: Iterable[str], stored: dict[str, Any]) -> list[str]:
+    """The attributes that were left out, and that the class does not fill again by itself."""
+    missing = [name for name in names if name not in stored]
+    return [name for name in missing if not (is_reply(kind) or is_cache(kind, name) or is_lazy(kind, name))]
+
+
+def _stand_ins(kind: type, names: Iterable[str], default_of: Callable[[str], Any]) -> dict[str, Any]:
+    """A default that is a live object itself, such as a new lock, serves as well as the original."""
+    return {name: LeftOut(f"{kind.__name__}.{name}") for name in names if not is_live(default_of(name))}
+
+
+def _has_default(kind: type, name: str) -> bool:
+    """A descriptor, such as a slot or a cached property, is no default."""
+    return not hasattr(inspect.getattr_static(kind, name, property()), "__get__")
 
 
 def _tagged(form: str, value: Any, /, **details: Any) -> dict[str, Any]:
@@ -529,7 +537,7 @@ def _rebuild_model(kind: Any, stored: dict[str, Any], data: dict[str, Any]) -> A
     for name, attribute in kind.__private_attributes__.items():
         if name not in private and (value := _default_of(attribute, fields)) is not dataclasses.MISSING:
             private[name] = value
-    private |= _stand_ins(kind, private.keys() & data.get("lostPrivate", ()))
+    private |= _stand_ins(kind, private.keys() & data.get("lostPrivate", ()), private.get)
     if not kind.__pydantic_root_model__:
         object.__setattr__(model, "__pydantic_extra__", extra if has_extra else None)
     if kind.__private_attributes__ or not kind.__pydantic_root_model__:
@@ -551,7 +559,8 @@ def _default_of(field: Any, fields: dict[str, Any]) -> Any:
 
 def _add_attributes(instance: Any, data: dict[str, Any]) -> None:
     fields = vars(instance) if is_model(type(instance)) else [one.name for one in dataclasses.fields(instance)]
-    lost = _stand_ins(type(instance), data.get("lost", ()))
+    kind = type(instance)
+    lost = _stand_ins(kind, data.get("lost", ()), lambda name: getattr(kind, name, None))
     attributes = (decode(data.get("attributes", {})) | lost).items()
     _subclasses.set_state(instance, {name: one for name, one in attributes if name not in fields})
 

@@ -256,7 +256,7 @@ class Session(pydantic.BaseModel):
     _initial: str = ""
     _opened: uuid.UUID = pydantic.PrivateAttr(default_factory=uuid.uuid4)
     _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
-    _rows: dict[int, int] = {}
+    _row_cache: dict[int, int] = {}
     _length: int | None = None
 
     def model_post_init(self, _: Any) -> None:
@@ -267,11 +267,9 @@ class Session(pydantic.BaseModel):
         self._length = self._length or len(self.user)
         return self._length
 
-
-def holding(token: Any) -> Session:
-    session = Session()
-    session._token = token
-    return session
+    def holding(self, token: Any) -> "Session":
+        self._token = token
+        return self
 
 
 def changed_paths(caplog: pytest.LogCaptureFixture) -> list[str]:
@@ -300,7 +298,7 @@ class Visit:
 @pytest.mark.parametrize("path", ["data", "result", "part"])
 @pytest.mark.parametrize("token", ["tea", 0, Size.SMALL, [NOON], {"tenant": "a", "lock": threading.Lock()}, SECRET])
 def test_a_private_attribute_that_would_be_lost_is_refused(path: str, token: Any) -> None:
-    session = holding(token)
+    session = Session().holding(token)
     places = {"": session, r"\[0\]": [session], ".session": Visit(session), ".held.a": Holder(held={"a": session})}
     for place, value in places.items():
         with pytest.raises(MeshError, match=f"ERR_UNREPRESENTABLE: .* {path}{place}._token is private"):
@@ -316,20 +314,26 @@ def test_a_private_attribute_that_the_receiver_may_make_itself_is_logged_once(
     assert set(changed_paths(caplog)) == {f"{path}.sessions[…].{name}" for name in ("_token", "_opened", "_lock")}
     caplog.clear()
     used = Session()
-    used._rows[1] = used.length
-    used.user = "bob"
-    for session in (Session(), used, used, holding(threading.Lock()), holding([print])):
+    used._row_cache[1] = used.length
+    for session in (Session(), used, used, Session().holding(threading.Lock()), Session().holding([print])):
         assert to_plain(session, path) == {"user": session.user}
-    names = ("_opened", "_lock", "_initial", "_rows", "_length", "_token")
+    names = ("_opened", "_lock", "_row_cache", "_length", "_token")
     assert changed_paths(caplog) == [f"{path}.{name}" for name in names]
+    used.user = "bob"
+    with pytest.raises(MeshError, match=r"\._initial is private"):
+        to_plain(used, path)
 
 
-@pytest.mark.parametrize("name", ["_cache", "_cached_user", "_tenant"])
-def test_the_name_of_an_attribute_does_not_matter(name: str) -> None:
-    value = type("Named", (pydantic.BaseModel,), {name: None, "__module__": __name__})()
-    setattr(value, name, "a")
-    with pytest.raises(MeshError, match=f"data.{name} is private"):
-        to_plain(value, "data")
+def test_a_private_list_that_a_method_has_filled_is_refused() -> None:
+    class Chat(pydantic.BaseModel):
+        _history: list[str] = pydantic.PrivateAttr(default_factory=list)
+
+        def add(self, text: str) -> "Chat":
+            self._history.append(text)
+            return self
+
+    with pytest.raises(MeshError, match=r"data\._history is private"):
+        to_plain(Chat().add("a"), "data")
 
 
 @pytest.mark.parametrize("path", ["data", "result"])
@@ -367,18 +371,13 @@ def test_a_field_that_does_not_travel_is_logged_if_its_class_makes_it(caplog: py
     @dataclasses.dataclass(frozen=True)
     class Ticket:
         id: uuid.UUID = dataclasses.field(init=False, default_factory=uuid.uuid4)
-        code: str | None = dataclasses.field(init=False, default=None)
-
-        def issue(self) -> "Ticket":
-            object.__setattr__(self, "code", "a")
-            return self
 
     class Traced(pydantic.BaseModel):
         span: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4, exclude=True)
 
-    to_plain([Ticket().issue(), Traced()], "data")
+    to_plain([Ticket(), Traced()], "data")
     to_plain(Traced(span=uuid.uuid4()), "result")
-    assert changed_paths(caplog) == ["data[…].id", "data[…].code", "data[…].span", "result.span"]
+    assert changed_paths(caplog) == ["data[…].id", "data[…].span", "result.span"]
 
 
 @dataclasses.dataclass
@@ -418,7 +417,7 @@ def test_such_a_field_is_carried_within_a_model() -> None:
 
 
 def test_every_way_to_a_handler_and_back_follows_the_rules(pool: Pool, proxy: Proxy) -> None:
-    secret, cart = holding("tea"), Cart([1])
+    secret, cart = Session().holding("tea"), Cart([1])
     cart.paid = date(2030, 1, 2)
     given = (Cart([1]), {2: -0.0, 1: 1.0}, {"b": 1, "__proto__": 2}, {(1, "a")})
 

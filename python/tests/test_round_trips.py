@@ -125,7 +125,7 @@ class Generator:
             members |= {"__annotations__": {key: one for key, (one, _) in fields.items()}, "__module__": __name__}
             kind = type(name, (pydantic.BaseModel,), members | {"_hidden": pydantic.PrivateAttr(default)})
         else:
-            late = ("late", hidden, dataclasses.field(init=False, default=default))
+            late = ("late", hidden, dataclasses.field(init=False, default_factory=lambda: default))
             declared: Any = [*((key, one) for key, (one, _) in fields.items()), late]
             kind = dataclasses.make_dataclass(name, declared, frozen=self.random.random() < 0.5)
             kind.__module__ = __name__

@@ -238,8 +238,6 @@ def test_a_subclass_keeps_its_attributes_and_becomes_its_content_once_it_is_remo
 class Client(pydantic.BaseModel):
     _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
     _connection: object = None
-    _pool: dict[str, object] = {}
-    _cache: Any = None
 
     def connection(self) -> object:
         if self._connection is None:
@@ -267,18 +265,11 @@ def test_a_live_object_outside_the_fields_is_not_mistaken_for_its_default() -> N
 def test_a_class_that_makes_its_live_objects_gets_new_ones(caplog: pytest.LogCaptureFixture) -> None:
     _attributes._warn_once.cache_clear()
     client: Any = Client()
-    client._pool["a"] = client._spare = client.connection()
+    client._spare = client.connection()
     copy = copy_of(copy_of(client))
-    assert (copy._lock.locked(), type(copy.connection()), copy._pool) == (False, io.StringIO, {})
+    assert (copy._lock.locked(), type(copy.connection())) == (False, io.StringIO)
     paths = {one.split()[4] for one in caplog.messages}
-    assert (paths, len(caplog.messages)) == ({"value._lock", "value._connection", "value._pool", "value._spare"}, 4)
-
-
-def test_an_attribute_named_as_a_cache_is_not_mistaken_for_its_default() -> None:
-    client = Client()
-    client._cache = print
-    with pytest.raises(MeshError, match=r"Client\._cache of a step's value"):
-        copy_of(client)._cache()
+    assert (paths, len(caplog.messages)) == ({"value._lock", "value._connection", "value._spare"}, 3)
 
 
 def test_a_class_in_a_function_is_that_of_the_running_call() -> None:
