@@ -59,6 +59,7 @@ needs('git', 'tar', 'package-python').describe('the Python package beside 0.4.0 
         job: [['reserved', 'confirmed'], RESULT, 'succeeded'],
         duplicate: true,
         hurry: 'cancelled',
+        patch: ofPackage === '0.4.0' ? ['city', 'name'] : ['name'],
         cancel: true,
         cancelled: 'ERR_ABORTED',
         request: 4,

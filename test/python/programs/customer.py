@@ -3,7 +3,14 @@
 import asyncio
 import json
 
+from pydantic import BaseModel
+
 from phoenix_mesh import AsyncMesh, JobFailed, Mesh, MeshError
+
+
+class Patch(BaseModel):
+    name: str | None = None
+    city: str | None = None
 
 
 async def with_asyncio() -> list[object]:
@@ -24,6 +31,7 @@ with Mesh() as mesh:
     got["job"] = [progress[-2:], job.result(), job.get(steps=True).state]
     got["duplicate"] = mesh.submit("shop", type="async", id="confirmed").is_duplicate
     got["hurry"] = mesh.submit("shop", type="hurry", max_retries=0).result()
+    got["patch"] = mesh.submit("shop", Patch(name="Ada"), type="patch").result()
 
     absent = mesh.submit("absent")
     try:

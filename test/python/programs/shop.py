@@ -137,6 +137,16 @@ def double(number: int, job: Job) -> int:
     return 2 * number
 
 
+class Patch(BaseModel):
+    name: str | None = None
+    city: str | None = None
+
+
+@worker.handler
+def patch(data: Patch, job: Job) -> list[str]:
+    return sorted(data.model_dump(exclude_unset=True))
+
+
 @worker.handler
 async def words(text: str, job: AsyncJob) -> AsyncIterator[str]:
     for word in text.split():
