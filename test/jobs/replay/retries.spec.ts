@@ -225,3 +225,54 @@ describe('a retry', () => {
     assert.match(kit.eventsOf('job-result-dropped')[0].message, /"hangs"/)
   })
 })
+
+describe('a race against a timer in a retry', () => {
+  /**
+   * The step `a` fails beside a branch that has two races. A deployment interrupts that branch after `racesBefore` of them,
+   * and the replay calls `a` after `delay` ms. The handler then throws the error of `a`.
+   */
+  async function winners(racesBefore: number, delay: number) {
+    await using kit = await replayMesh({ a: 1 })
+    const { mesh } = kit
+    let runs = 0
+    await kit.start(async (_, { step }) => {
+      const run = ++runs
+      const racing = async () => {
+        await mesh.sleep(100)
+        await step('b')
+        const values: string[] = []
+        for (const n of [0, 1]) {
+          if (run === 1 && n === racesBefore) await mesh.sleep(3_000)
+          const value = await Promise.race([step(`slow-${n}`, { ms: 1_000 }), mesh.sleep(150)])
+          values.push(value ?? (await step(`fallback-${n}`)))
+        }
+        return values
+      }
+      const failing = run === 2 && delay > 0 ? mesh.sleep(delay).then(() => step('a')) : step('a')
+      // A stored race is reached only after as many calls as before, so this one makes up for the late `a`.
+      if (run > 1) await step('c')
+      const raced = racing()
+      await Promise.allSettled([failing, raced])
+      await failing
+      return raced
+    })
+    await mesh.advance(2_000)
+    await kit.deploy()
+    const result = await kit.result(50_000)
+    assert.deepEqual(kit.eventsOf('job-replay-stalled'), [])
+    assert.equal(kit.calls.filter((item) => item === 'a').length, 2)
+    return result
+  }
+
+  it('is decided again if the handler had the error before it', async () => {
+    assert.deepEqual(await winners(0, 0), ['slow-0', 'slow-1'])
+  })
+
+  it('keeps its winner if a replay has decided it before it got the stored error', async () => {
+    assert.deepEqual(await winners(0, 3_000), ['fallback-0', 'fallback-1'])
+  })
+
+  it('keeps its winner if it has led that replay to such a race', async () => {
+    assert.deepEqual(await winners(1, 3_000), ['fallback-0', 'fallback-1'])
+  })
+})

@@ -48,6 +48,8 @@ export type NoteKey =
   | `undone ${string}`
   /** The outcome at this position has won the race with the note's `ordinal`. */
   | `won ${number}`
+  /** The caller has reached the race at this position without the errors from the note's `seen` on. */
+  | `early ${number}`
   /** The outer step with this key, or the handler, had reported `ordinal` parts of its own when the job parked. */
   | `parts ${string}`
   /** The job has parked before it repeated the progress of the outcome at this position. The next such note cancels it. */
@@ -307,6 +309,21 @@ export class Journal {
     return this.#races.get(key)?.filter(counts) ?? []
   }
 
+  /** The race may depend on the errors below this position. */
+  errorsSeenBy({ position, details }: Entry): number {
+    return this.notes(`early ${position}`).at(-1)?.details.seen ?? details.seen
+  }
+
+  /** The position of the first error from `from` on that a replay of the step `outer`, or of the handler, can get. */
+  nextStoredError(from: number, outer: string): number {
+    const prefix = outer && `${outer}/`
+    const isDue = ({ position, isRetried, name }: Entry): boolean =>
+      position >= from && !isRetried && name.startsWith(prefix) && !isNestedIn(name, this.#names, outer.length + 1)
+    return this.#errors
+      .values()
+      .reduce((first, errors) => Math.min(first, errors.find(isDue)?.position ?? first), Number.POSITIVE_INFINITY)
+  }
+
   /** The key of the call that had this name and `seen` in an earlier attempt, if an error came before it. */
   earlierKey(name: string, seen: number): string | undefined {
     const key = this.#earlierKeys.size === 0 ? undefined : this.#earlierKeys.get(`${seen} ${name}`)
@@ -485,7 +502,11 @@ export class Journal {
 
 /** Whether the call has one of these names, or is nested in a step that has one of at least `minLength` characters. */
 function isWithin(name: string, names: ReadonlySet<string>, minLength = 0): boolean {
-  return names.has(name) || outersOf(name).some((outer) => outer.length >= minLength && names.has(outer))
+  return names.has(name) || isNestedIn(name, names, minLength)
+}
+
+function isNestedIn(name: string, names: ReadonlySet<string>, minLength: number): boolean {
+  return outersOf(name).some((outer) => outer.length >= minLength && names.has(outer))
 }
 
 function outersOf(name: string): string[] {

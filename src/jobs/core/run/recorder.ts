@@ -64,7 +64,7 @@ export class Recorder {
       spec.timing === 'crossed'
         ? ''
         : scope.order.listRivals([...rivals, ...(seen < call.seen ? [call.follows!.spec.name] : [])])
-    this.#decide(this.#fact(scope.key!, spec.name, Math.ceil(ms), { kind: 'race', seen, ordinal, byteTypes }))
+    this.#addRace(scope, spec.name, ms, { seen, ordinal, byteTypes })
   }
 
   cancellation({ call, ordinal, seen, isCrossed }: Cancellation, name: string, ms: number): void {
@@ -72,7 +72,23 @@ export class Recorder {
     const rivals = [...new Set(scope.open).add(call)].filter((one) => one.kind === 'step' && one.ordinal < ordinal)
     const names = rivals.flatMap(({ spec, isOrphan }) => (isOrphan ? [] : [spec.name]))
     const byteTypes = isCrossed ? '' : scope.order.listRivals(names)
-    this.#decide(this.#fact(scope.key!, name, Math.ceil(ms), { kind: 'race', seen, ordinal, byteTypes }))
+    this.#addRace(scope, name, ms, { seen, ordinal, byteTypes })
+  }
+
+  /**
+   * A replay can get a value before an earlier error of a slower branch, so `seen` may cover errors that the caller has not
+   * had. Neither this race nor those that have led to it depend on such an error, and a note keeps them when it is retried.
+   */
+  #addRace(scope: Scope, name: string, ms: number, details: Partial<StepDetails>): void {
+    const { journal, facts } = this.#run
+    const added = this.#decide(this.#fact(scope.key!, name, Math.ceil(ms), { kind: 'race', ...details }))
+    // A plain HTTP worker may have had the error from another gateway.
+    if (added === undefined || facts.adapter.callsByName) return
+    const missed = journal.nextStoredError(scope.errorsSeen, scope.name)
+    if (missed >= added.details.seen) return
+    for (const race of journal.racesIn(scope.key!))
+      if (journal.errorsSeenBy(race) > missed && (race === added || scope.order.hasReached(race)))
+        this.#decide(this.#fact(`early ${race.position}`, race.name, 0, { kind: 'race', seen: scope.errorsSeen }))
   }
 
   note(key: NoteKey, { spec, kind }: Call, details: Partial<StepDetails>, isDecision = true, value?: unknown): void {

@@ -55,8 +55,8 @@ export class ScopeHistory {
   seen = 0
   /** The value of `seen` before the latest outcome. */
   seenBefore = 0
-  /** The caller has received an error. From then on, `planRetry` needs to know which outcomes preceded each call. */
-  hasError = false
+  /** Like `seen`, but only for errors. */
+  errorsSeen = 0
   /** The key of the outer step, once a race needs it. */
   key: string | undefined
   /** The outcomes from the first error on. */
@@ -66,6 +66,11 @@ export class ScopeHistory {
   #hasNewValue = false
   #stage: Stage = { depth: 0, after: '' }
   #maxDepth = 0
+
+  /** The caller has received an error. From then on, `planRetry` needs to know which outcomes preceded each call. */
+  get hasError(): boolean {
+    return this.errorsSeen > 0
+  }
 
   /** The branch of a timing-dependent call is unknown, so the call counts as later than all outcomes. */
   nextStage(dependsOnTiming: boolean): Stage {
@@ -85,7 +90,7 @@ export class ScopeHistory {
     this.seen = Math.max(this.seen, entry.position + 1)
     this.#stage = { depth: (stage?.depth ?? 0) + 1, after: entry.name }
     this.#maxDepth = Math.max(this.#maxDepth, this.#stage.depth)
-    this.hasError ||= entry.details.kind === 'error'
+    if (entry.details.kind === 'error') this.errorsSeen = Math.max(this.errorsSeen, entry.position + 1)
     if (this.hasError) this.#settled.set(entry, { entry, seen, groupSeen, stage, conflict, error, source })
     else this.#hasNewValue ||= isNew
   }
@@ -133,7 +138,7 @@ export class ScopeHistory {
     const unplaced = { name: '', position: -1, isRepeat: false, isNew: false }
     const calls: SeenCall[] = [
       ...outcomes.entries().flatMap(([entry, call]) => (entry.isRetried ? [] : [seenCall(journal, entry, call)])),
-      ...races.map((race) => seenCall(journal, race, race.details)),
+      ...races.map((race) => seenCall(journal, race, { seen: journal.errorsSeenBy(race) })),
       // Stands for the values before the first error, which follow no error.
       { ...unplaced, kind: 'value', seen: 0, isNew: this.#hasNewValue || hasProgress }
     ]
