@@ -12,7 +12,10 @@ export type JobEvent =
    * stored.
    */
   | { kind: 'job-result-dropped'; agent: string; id: string; code: string; message: string }
-  /** Raised on the worker, once for each handler, when a later attempt cannot tell calls with one name apart. */
+  /**
+   * Raised on the worker, once for each handler, when a later attempt cannot tell calls with one name apart. Also raised
+   * in each attempt in which such a step gets an outcome that was stored for other inputs.
+   */
   | { kind: 'job-step-ambiguous'; agent: string; id: string; step: string }
   /**
    * Raised on the worker, once for each handler, when a retry will run the failed `step` although `later` has followed

@@ -132,8 +132,8 @@ export function messageOf(event: NodeEvent): string {
     case 'job-step-ambiguous':
       return (
         `job-step-ambiguous: job ${event.id} of agent "${event.agent}" has several calls with the name of ` +
-        `"${event.step}" that a later attempt cannot tell apart. It could swap their values, or not run a failed one ` +
-        "again. Put the item's id into the name."
+        `"${event.step}" that a later attempt cannot tell apart. One may get, or may have got, another's value, and a ` +
+        "failed one may not run again. Check the job's result, and put the item's id into the name."
       )
     case 'job-step-retried':
       return (

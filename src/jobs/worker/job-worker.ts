@@ -532,10 +532,12 @@ export class JobWorker implements RunHost {
   }
 
   /** A warning about a handler's code is given once. One about a job's result is given for each job. */
-  warn({ agent, id, message: { type } }: JobRun, warning: RunWarning): void {
+  warn({ agent, id, message: { type } }: JobRun, { isPerJob, ...warning }: RunWarning): void {
     const key = `${warning.kind} ${'reason' in warning ? warning.reason : ''} ${agent} ${type}`
-    if (this.#warned.has(key)) return
-    if (!WARNINGS_PER_JOB.includes(warning.kind)) this.#warned.add(key)
+    if (!isPerJob && !WARNINGS_PER_JOB.includes(warning.kind)) {
+      if (this.#warned.has(key)) return
+      this.#warned.add(key)
+    }
     this.#components.emit({ ...warning, agent, id } as JobEvent)
   }
 

@@ -31,15 +31,15 @@ export async function workerMeshOn(disks: { syncLatency?: [number, number] }, ..
     return node
   }
 
-  async function post(name: string, path: string, data?: unknown) {
-    const { status, body } = await run(hosts.get(name)!.balancer.post(path, data, 3))
+  async function post(name: string, path: string, data?: unknown, wait = 3) {
+    const { status, body } = await run(hosts.get(name)!.balancer.post(path, data, wait))
     return { status, body: JSON.parse(body || 'null') }
   }
 
   const pull = (name: string) => post(name, '/agents/worker/jobs?commands=true&lease=30000')
 
-  /** Begins an attempt. Its commands belong to the handler unless they name another frame. */
-  async function begin(holder: string) {
+  /** Begins an attempt. Its commands belong to the handler unless they name another frame. Later requests are held for `wait` seconds. */
+  async function begin(holder: string, wait?: number) {
     const pulled = await pull(holder)
     assert.equal(pulled.status, 200)
     const all: object[] = []
@@ -48,7 +48,12 @@ export async function workerMeshOn(disks: { syncLatency?: [number, number] }, ..
     async function send(name: string, ...commands: object[]): Promise<CommandAnswer['events'] | number> {
       all.push(...commands.map((command) => ({ frame: '0', ...command })))
       const request = { ...state, commands: all.slice(state.first) }
-      const { status, body } = await post(name, `/jobs/${pulled.body.id}/commands`, request)
+      const { status, body } = await post(
+        name,
+        `/jobs/${pulled.body.id}/commands`,
+        request,
+        all.length > 0 ? wait : undefined
+      )
       if (status !== 200) return status
       Object.assign(state, { cursor: body.cursor, first: body.received })
       return body.resend ? send(name) : body.events

@@ -208,16 +208,21 @@ export class Admission {
         racedMs,
         Math.min(call.seen, loserOf(call.follows)?.outcome?.position ?? call.seen)
       )
+    this.#namesakes?.onCalled(call)
     if (this.#matcherOf(call) === undefined) this.#lookUp(call)
     else this.matchByData(call)
   }
 
   /** Undefined if only the call's number identifies it. */
-  #matcherOf({ kind, digest, spec }: Call): Children | Namesakes | undefined {
+  #matcherOf({ kind, digest, key, spec }: Call): Children | Namesakes | undefined {
     const run = this.#run
-    if (!digest?.length || run.facts.adapter.callsByName) return undefined
-    if (kind === 'child') return this.#children
-    return run.journal.hasRetried && spec.undoes === undefined ? (this.#namesakes ??= new Namesakes(run)) : undefined
+    if (kind === 'wait' || run.facts.adapter.callsByName) return undefined
+    if (kind === 'child') return digest?.length ? this.#children : undefined
+    if (!run.journal.hasRetried || spec.undoes !== undefined) return undefined
+    // A step without inputs may have the number of one that had some.
+    const stored = run.journal.outcomeOf(key)
+    const hasInputs = digest !== undefined || (stored?.isChild === false && stored.details.digest.length > 0)
+    return hasInputs ? (this.#namesakes ??= new Namesakes(run)) : undefined
   }
 
   matchByData(call: Call): void {

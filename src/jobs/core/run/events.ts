@@ -44,7 +44,12 @@ export interface LateCall {
   readonly call: Call
 }
 
-export type RunWarning =
+export type RunWarning = RunWarningEvent & {
+  /** It may concern this job's result, although its kind usually concerns only the handler's code. */
+  readonly isPerJob?: boolean
+}
+
+type RunWarningEvent =
   | {
       readonly kind:
         | 'job-step-ambiguous'

@@ -18,7 +18,7 @@ export interface CallSpec {
   readonly sharesName: boolean
   readonly forgetsErrors: boolean
   readonly timing: 'timed' | 'crossed' | undefined
-  readonly inputs: Uint8Array | undefined
+  inputs: Uint8Array | undefined
   readonly retries: number
   readonly uses: unknown
   readonly model: unknown
