@@ -19,6 +19,7 @@ from ._channel import Channel, Command, log
 from ._logs import FailureLog
 from ._loop import Quiet, are_timers_watched, is_gathering
 from ._slots import Slots
+from ._step_errors import StepErrors
 from .errors import MeshError, MeshTimeout
 
 if TYPE_CHECKING:
@@ -120,6 +121,8 @@ class Call:
     id: int = 0
     is_abandoned: bool = False
     """Its job has gone on without the caller's thread, which must not handle the timeout a second time."""
+    frames: int = 0
+    """How many of its frames have yet to end."""
     thrown: BaseException | None = None
     returned: list[Any] = field(default_factory=list)
     """The encoded value, once the function of a step with an undo has returned."""
@@ -184,7 +187,7 @@ class Attempt:
         self._open: dict[int, Call] = {}
         self._waits: dict[int, Call] = {}
         self._undoable: dict[int, Call] = {}
-        self._errors: dict[int, tuple[BaseException, int]] = {}
+        self._errors = StepErrors()
         self._reacting: list[Frame] = []
         self._reacting_threads = 0
         self._unclaimed: list[Event] = []
@@ -227,6 +230,15 @@ class Attempt:
                 await self._undo_unstored(late)
         finally:
             self._release_slot()
+            self.items.clear()
+            for call in self._undoable.values():
+                if call.undo is not None:
+                    call.undo.release()
+
+    def _release_function(self, call: Call) -> None:
+        """Calls are part of reference cycles, so a step's arguments would otherwise wait for the garbage collector."""
+        if call.function is not None and call.frames == 0 and call.id not in self._open:
+            call.function.release()
 
     def _release_slot(self) -> None:
         if self._has_slot:
@@ -337,7 +349,9 @@ class Attempt:
         else:
             assert error is not None
             self.send(frame, {"op": "throw", **self._describe(frame, error)})
-        self._frames.pop(frame.id, None)
+        if self._frames.pop(frame.id, None) is not None and frame.call is not None:
+            frame.call.frames -= 1
+            self._release_function(frame.call)
         frame.timers.clear()
         if not self._frames:
             self._wake()
@@ -358,20 +372,20 @@ class Attempt:
             frame.call.thrown = error
         elif not self._is_ending and not self._ends_replay(error):
             self._failure_log.write(self.pulled, error)
-        if id(error) in self._errors:
-            return {"causes": [self._errors[id(error)][1]]}
+        if (call := self._errors.call_of(error)) is not None:
+            return {"causes": [call]}
         return {"error": _thrown.describe(error), "causes": self._causes_of(error), "final": is_final}
 
     def _ends_replay(self, error: BaseException) -> bool:
         """The replay for an undo ends with this error at the first call that is not stored."""
-        return id(error) in self._errors and type(error) is MeshError and error.code == "ERR_ABORTED"
+        return type(error) is MeshError and error.code == "ERR_ABORTED" and self._errors.call_of(error) is not None
 
     def _causes_of(self, error: BaseException) -> list[int]:
         """The calls whose errors this one wraps."""
         found, causes = [error], []
         for one in found:
-            if id(one) in self._errors:
-                causes.append(self._errors[id(one)][1])
+            if (call := self._errors.call_of(one)) is not None:
+                causes.append(call)
                 continue
             members = getattr(one, "exceptions", None)
             inner = [one.__cause__, *(members if isinstance(members, tuple | list) else ())]
@@ -464,6 +478,7 @@ class Attempt:
             call.frame.after = call.id
             self._note_reaction(call.frame)
             self._waits.pop(call.id, None)
+            self._release_function(call)
             self._deliver(call, event)
             if kind == "error" and "error" not in event:
                 self._is_ending = True
@@ -474,6 +489,8 @@ class Attempt:
         frame.idempotency_key = event.get("idempotencyKey")
         self._started.add(frame.id)
         self._frames[frame.id] = frame
+        if frame.call is not None:
+            frame.call.frames += 1
         self._note_reaction(frame)
         if frame.call is not None and (frame.call.inbox is None or frame.call.has_own_thread) and not frame.is_undo:
             self.start_timeout(frame)
@@ -551,8 +568,9 @@ class Attempt:
             return Interrupted()
         is_own = event.get("own") and isinstance(call.thrown, Exception)
         error = call.thrown if is_own and call.thrown is not None else _thrown.restore(event["error"])
+        call.thrown = None
         if "call" in event:
-            self._errors[id(error)] = (error, call.id)
+            self._errors.add(error, call.id)
         return error
 
     def _note_reaction(self, frame: Frame) -> None:

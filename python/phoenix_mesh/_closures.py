@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
-from ._attempt import Call, Frame, Misuse
+from ._attempt import Call, Frame, Interrupted, Misuse
 from ._bytecode import flow_of, names_of
 from ._late import Read, is_certain, is_late, is_later_item, is_shared, warn_once
 from ._references import UNSET, content_of, functions_within
@@ -199,6 +199,11 @@ class Closure:
         copies: dict[int, Any] = {}
         return self._copy(self._function, values, copies), tuple(self._copy(one, values, copies) for one in self._args)
 
+    def release(self) -> None:
+        """Lets go of the user's objects, once the function will not be called again."""
+        self._function, self._args = _released, ()
+        self._variables, self._globals, self._held, self._unsure = {}, {}, [], []
+
     def _copy(self, value: Any, values: dict[int, Any], copies: dict[int, Any]) -> Any:
         def copy(part: Any) -> Any:
             return self._copy(part, values, copies)
@@ -283,6 +288,10 @@ def _may_hide_reader(frame: Frame, stack: list[FrameType], direct: dict[Function
             if any(id(reader) not in visible for reader in readers):
                 return True
     return False
+
+
+def _released(*_: Any) -> None:
+    raise Interrupted
 
 
 def _rebound(name: str) -> Misuse:

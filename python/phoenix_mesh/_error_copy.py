@@ -30,6 +30,7 @@ from ._unavailable import SECRET, Unavailable, stored_form
 
 # On a restored exception: its description, and its `retryable` at that time.
 RESTORED = "__mesh_restored__"
+RAISED = "__mesh_raised__"
 
 # The longest text or value of each try to make a copy fit.
 _LIMITS = (2**22, 2**20, 2**18, 2**17, 2**16, 3 * 2**14, 2**15, 3 * 2**13, 2**14, 2**13, 2**12, 2**10, 2**8)
@@ -76,7 +77,7 @@ def unpack(packed: str) -> Exception:
 def attributes_of(error: BaseException) -> dict[str, Any]:
     slots = [name for kind in type(error).__mro__ for name, one in vars(kind).items() if _is_slot(name, one)]
     attributes = {name: one for name in slots if (one := at(error, name)) is not None} | vars(error)
-    return {name: one for name, one in attributes.items() if name != RESTORED}
+    return {name: one for name, one in attributes.items() if name not in (RESTORED, RAISED)}
 
 
 def _is_slot(name: str, member: object) -> bool:

@@ -199,9 +199,13 @@ async def _call_in_thread(attempt: Attempt, work: Work, handler: HostedHandler, 
     hooked = functools.partial(_hooked, handler, job, run)
     handler.threads.run(contextvars.copy_context(), hooked, functools.partial(attempt.soon, end))
     value, error = await ended
-    if error is not None:
+    if error is None:
+        return value
+    try:
         raise error
-    return value
+    finally:
+        # The traceback has this frame.
+        error = ended = None  # type: ignore[assignment]
 
 
 def _discard(value: Any) -> None:
