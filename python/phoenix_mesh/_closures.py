@@ -7,12 +7,13 @@ import sys
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from types import CellType, FrameType, FunctionType, MethodType
+from types import CellType, CodeType, FrameType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
 from ._attempt import Call, Frame, Interrupted, Misuse
 from ._bytecode import flow_of, names_of
 from ._late import Read, is_certain, is_late, is_later_item, is_shared, warn_once
+from ._logs import log
 from ._references import UNSET, content_of, functions_within
 from ._rounds import rounds_at
 from ._stacks import ASYNC, callers_in, is_branch_of, stack_of, stacks_of_job
@@ -58,7 +59,17 @@ class Closure:
     cannot be replaced by a copy, so its step fails unless the variable keeps its value for as long as it is needed.
     """
 
-    __slots__ = ("_args", "_function", "_globals", "_held", "_late", "_owners", "_unsure", "_variables")
+    __slots__ = (
+        "_args",
+        "_function",
+        "_globals",
+        "_held",
+        "_late",
+        "_owners",
+        "_placeholders",
+        "_unsure",
+        "_variables",
+    )
 
     def __init__(
         self, function: Callable[..., Any], args: tuple[Any, ...], frame: Frame, results: Results | None = None
@@ -70,6 +81,7 @@ class Closure:
         self._globals: dict[int, dict[str, Any]] = {}
         self._owners: list[Owner] = []
         self._held: list[Held] = []
+        self._placeholders: list[tuple[Owner, Variable]] = []
         self._late: list[Owner] = []
         """Their loops had gone on before the call of step()."""
         self._unsure: list[tuple[Read, CellType]] = []
@@ -147,6 +159,9 @@ class Closure:
             variable.value, variable.is_item = UNSET, True
             results[id(cell)] = variable
         elif not variable.is_item and (type(value) is bool or (type(value) in _PLACEHOLDERS and not value)):
+            # For an undo, None commonly stands for the result of a later step.
+            if results is None or value is not None:
+                self._placeholders.append((owner, variable))
             return None
         self._variables[id(cell)] = variable
         return variable
@@ -185,6 +200,9 @@ class Closure:
 
     def bound(self) -> tuple[Callable[..., Any], tuple[Any, ...]]:
         """The function to call now, and its arguments."""
+        for owner, variable in self._placeholders:
+            if content_of(variable.cell) is not variable.value:
+                _warn_of_placeholder(owner.code, owner.name)
         if not self._variables and not self._globals:
             return self._function, self._args
         for read, variable, at, *_ in self._held:
@@ -202,7 +220,7 @@ class Closure:
     def release(self) -> None:
         """Lets go of the user's objects, once the function will not be called again."""
         self._function, self._args = _released, ()
-        self._variables, self._globals, self._held, self._unsure = {}, {}, [], []
+        self._variables, self._globals, self._held, self._placeholders, self._unsure = {}, {}, [], [], []
 
     def _copy(self, value: Any, values: dict[int, Any], copies: dict[int, Any]) -> Any:
         def copy(part: Any) -> Any:
@@ -290,11 +308,21 @@ def _may_hide_reader(frame: Frame, stack: list[FrameType], direct: dict[Function
     return False
 
 
+@functools.lru_cache(maxsize=1024)
+def _warn_of_placeholder(code: CodeType, name: str) -> None:
+    log.warning(
+        "%s() has assigned the variable %r between a call of step() and the start of its function or undo, which gets "
+        "the new value. For the value at the call, pass the variable as an argument of step().",
+        code.co_name,
+        name,
+    )
+
+
 def _released(*_: Any) -> None:
     raise Interrupted
 
 
 def _rebound(name: str) -> Misuse:
     problem = f"A function of a step or its undo reads the variable {name!r}, but its loop goes on to the next item."
-    advice = f"Pass the item as an argument, as in job.step(name, function, {name}), or bind it with {name}={name}."
-    return Misuse(f"{problem} {advice}")
+    advice = f"Pass the item as an argument, as in job.step(name, function, {name}), or add a last parameter"
+    return Misuse(f"{problem} {advice} {name}={name}. An undo's first parameter is the step's value.")

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from types import CodeType, FunctionType
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
 
 from ._annotations import signature_of
@@ -181,6 +182,8 @@ class _JobBase:
         if undo is not None and not callable(undo):
             raise Misuse("`undo` must be a function that takes the step's value.")
         if undo is not None:
+            if type(undo) is FunctionType and _binds_first_parameter(undo):
+                _warn_of_binding(undo.__code__)
             undo = Closure(undo, _arguments_of_undo(undo, args), self._frame, self._results)
         uses = dict(uses) if isinstance(uses, Mapping) else uses
         closure = Closure(function, args, self._frame)
@@ -542,6 +545,19 @@ def _arguments_of_undo(undo: Callable[..., Any], args: tuple[Any, ...]) -> tuple
                 signature.bind(None, *given)
             return given
     raise Misuse(f"`undo` must take the step's value, alone or followed by the step's {len(args)} arguments.")
+
+
+def _binds_first_parameter(undo: FunctionType) -> bool:
+    """As in `lambda name=name: …`, whose default the step's value replaces."""
+    defaults = undo.__defaults__ or ()
+    return 0 < undo.__code__.co_argcount == len(defaults) and defaults[0] is not None
+
+
+@functools.lru_cache(maxsize=1024)
+def _warn_of_binding(code: CodeType) -> None:
+    name, place = code.co_varnames[0], f"{code.co_filename}:{code.co_firstlineno}"
+    message = "The undo at %s gets its step's value as %r, and not that parameter's default. Put `_` before it."
+    log.warning(message, place, name)
 
 
 @functools.cache

@@ -15,7 +15,7 @@ import loops
 import pytest
 from workers import Pool
 
-from phoenix_mesh import AsyncJob, Job
+from phoenix_mesh import AsyncJob, Job, _closures
 
 NAMES = ["a", "", "c"]
 Mail = Callable[[Any], Any]
@@ -334,6 +334,32 @@ def test_each_undo_gets_its_own_item(pool: Pool) -> None:
     pool.start(handler)
     assert pool.finished(pool.submit())["undo"]["state"] == "succeeded"
     assert undone[::-1] == ["receipt", "draft placed", ("A", "a"), "A", ("aa", "a"), ("B", "b"), "B", ("bb", "b")]
+
+
+def test_an_undo_that_binds_its_first_parameter_gets_a_warning(pool: Pool, caplog: pytest.LogCaptureFixture) -> None:
+    def handler(_: None, job: Any) -> None:
+        for name in "ab":
+            job.step("wrong", list, undo=lambda name=name: name)
+            job.step("right", list, undo=lambda _, name=name: name)
+            job.step("optional", list, undo=lambda value=None: value)
+
+    pool.start(handler)
+    pool.result(pool.submit())
+    assert [one.count("gets its step's value as 'name'") for one in caplog.messages if "The undo" in one] == [1]
+
+
+@pytest.mark.parametrize("first", [0, None, False, ""])
+def test_a_changed_placeholder_gets_a_warning(pool: Pool, caplog: pytest.LogCaptureFixture, first: Any) -> None:
+    async def handler(_: None, job: AsyncJob) -> Any:
+        page = first
+        call = job.step("first", lambda: page)
+        page = 1
+        return await call
+
+    _closures._warn_of_placeholder.cache_clear()
+    pool.start(handler)
+    assert pool.result(pool.submit()) == 1
+    assert caplog.text.count("handler() has assigned the variable 'page'") == 1
 
 
 def test_an_undo_that_cannot_take_the_arguments_fails_before_its_step(pool: Pool) -> None:
