@@ -142,8 +142,12 @@ class Channel:
 
     def flush(self) -> None:
         """Pushes once the handler's other tasks have made their calls too."""
-        if not (self._is_reacting or self._is_gathering):
-            self._is_gathering = self._has_news = True
+        if self._is_reacting:
+            return
+        # A request may have taken the earlier news while this push was gathering.
+        self._has_news = True
+        if not self._is_gathering:
+            self._is_gathering = True
             self._context.run(self._loop.create_task, self._gather())
 
     async def _gather(self) -> None:
