@@ -246,6 +246,23 @@ describe('a wait that is open during a retry delay', () => {
     assert.equal((await kit.result(30_000)).name, 'stop')
   })
 
+  for (const source of ['a step', 'plain code'])
+    it(`wins although ${source} failed before a slow link had told the leader's time`, async () => {
+      await using kit = await guessMesh()
+      const connect = () => kit.io(100).then(() => Promise.reject(httpError(429, { 'retry-after': '600' })))
+      kit.mesh.setLink(1, { latency: [200, 200] })
+      await kit.start(async (ctx, { step }) => {
+        await step('prepare')
+        return ctx.race([
+          source === 'a step' ? ctx.step('ask', connect) : connect(),
+          ctx.sleep('deadline', 10_000).then(() => 'deadline')
+        ])
+      })
+      await kit.pass(5_000)
+      kit.mesh.setLink(1, {})
+      assert.equal(await kit.result(30_000), 'deadline')
+    })
+
   inEach(ALL, 'lets a chat go on to its next turn', async (kit) => {
     await kit.start(async (ctx, { step }) => {
       const first = await ctx.race([ctx.step('ask', busy(kit, 20)), ctx.waitFor('stop').then(() => 'stopped')])

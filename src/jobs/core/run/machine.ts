@@ -311,6 +311,7 @@ export class RunMachine {
       case 'crossed':
         return this.#onCrossed(event)
       case 'handler-ended':
+        if (event.end.how !== 'succeeded') this.#waitFlow.fixDeadlines()
         return ending.onHandlerEnded(event.end, run.calls.get(event.within))
       case 'interrupt':
         return ending.interrupt(event.abort, event.delay)
@@ -362,8 +363,10 @@ export class RunMachine {
 
   #onTurn({ call, purpose }: Turn<Call>): void {
     if (purpose === 'wait') this.#waitFlow.advance(call)
-    else if (purpose === 'outcome' && call.awaits === 'turn') this.#delivery.onTurn(call)
-    else if (purpose === 'child' && call.awaits === 'earlier-children') this.#execution.record(call, call.result!)
+    else if (purpose === 'outcome' && call.awaits === 'turn') {
+      if (call.outcome?.details.kind === 'error') this.#waitFlow.fixDeadlines()
+      this.#delivery.onTurn(call)
+    } else if (purpose === 'child' && call.awaits === 'earlier-children') this.#execution.record(call, call.result!)
   }
 
   #onCallsChanged(): void {

@@ -56,8 +56,16 @@ export class WaitFlow {
     ) {
       run.await(call, 'clock')
       this.review()
-      return
-    }
+    } else this.#begin(call)
+  }
+
+  /** Also call it before a failure, because only a wait with a deadline can end the delay of a retry. */
+  fixDeadlines(): void {
+    for (const call of this.#run.calls.awaiting('clock')) this.#begin(call)
+  }
+
+  #begin(call: Call): void {
+    const run = this.#run
     try {
       const timer =
         run.journal.timerOf(call.key) ?? this.#recorder.timer(call, run.latestLeaderTime - (run.now - call.beganAt))
@@ -150,7 +158,7 @@ export class WaitFlow {
 
   #afterRead(): void {
     this.#hasReadClock = true
-    for (const call of this.#run.calls.awaiting('clock')) this.open(call)
+    this.fixDeadlines()
     this.advance()
   }
 
