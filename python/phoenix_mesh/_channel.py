@@ -176,14 +176,15 @@ class Channel:
                 status, answer = await self._poll()
                 if status != 200:
                     return answer
-                self._cursor = answer["cursor"]
                 if answer.get("resend"):
                     self._start_over()
-                    continue
-                self._forget_progress(answer["stored"])
-                if events := answer["events"]:
+                elif events := answer["events"]:
                     self._is_idle = events[-1]["kind"] == "idle"
                     await listener.react(events)
+                # The cursor tells the gateway that the handler has reacted, so no earlier push may carry it.
+                self._cursor = answer["cursor"]
+                if not answer.get("resend"):
+                    self._forget_progress(answer["stored"])
         finally:
             self._close()
 
