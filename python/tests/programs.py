@@ -1,4 +1,4 @@
-"""A worker that interprets the programs of scripts/simulate/scenarios/interruptions, with only the public API.
+"""A worker that interprets the programs of scripts/simulate/scenarios/interruptions. Handlers use the public API.
 
 test/python/interruptions.spec.ts starts it, plays the paid service, and checks what the handlers see. Each line on the
 standard output is an event, and each line on the standard input answers one. The first line starts the worker.
@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from phoenix_mesh import AsyncJob, Interrupted, Job, JobFailed, MeshError, MeshTimeout, Notification, Worker
+from phoenix_mesh._attempt import FRAME, Attempt, Call, Frame
 
 # These repeat program.ts.
 AGENT = "worker"
@@ -153,6 +154,23 @@ class PlainRuntime:
     async def until_cancelled(self) -> None:
         self.job.cancelled.wait()
 
+
+_timeout_reports: dict[Frame | None, Callable[[], None]] = {}
+_expire = Attempt._expire
+
+
+def _report_timeout(frame: Frame | None) -> None:
+    if report := _timeout_reports.pop(frame, None):
+        report()
+
+
+def _expire_after_report(attempt: Attempt, frame: Frame, call: Call) -> None:
+    """A function hears of its timeout after the gateway. A crash in between would hide a stored failure."""
+    _report_timeout(frame)
+    _expire(attempt, frame, call)
+
+
+Attempt._expire = _expire_after_report  # type: ignore[assignment]
 
 # The event loop does not keep a task alive.
 _branches: set["asyncio.Task[Any]"] = set()
@@ -343,9 +361,15 @@ class Interpreter:
 
     async def _answer_late(self, call: Json, tokens: list[str]) -> str:
         """Ignores the cancellation at its timeout. Neither the tokens nor the value may reach anyone."""
+        frame = FRAME.get()
+
+        def report() -> None:
+            if not self._observer.aborted.is_set():
+                self._observer.tell("timedOut", call)
+
+        _timeout_reports[frame] = report
         await self._runtime.until_cancelled()
-        if not self._observer.aborted.is_set():
-            self._observer.tell("timedOut", call)
+        _report_timeout(frame)
         for token in tokens:
             self._job.progress(token)
         return str(call["path"])

@@ -200,7 +200,7 @@ export class Trial {
     this.#eventTime = undefined
   }
 
-  /** The function hears of its timeout a round trip late, so the delay of the retry counts from its start. */
+  /** The test reads of a timeout only after it has passed, so the delay of the retry counts from its start. */
   #timedOut({ attempt, paying }: Run, call: Call): void {
     this.#eventTime = paying.get(call.path)
     paying.delete(call.path)
