@@ -70,7 +70,8 @@ export interface RetryPlan {
  */
 export function planRetry(calls: readonly SeenCall[], request: RetryRequest): RetryPlan {
   const { thrown, givenUp, hasTimedOut, hasCollected, finalBelow, isPostponed } = request
-  const isStuck = givenUp === 0 && !calls.some(({ isNew }) => isNew)
+  const isUnchanged = !calls.some(({ isNew }) => isNew)
+  const isStuck = givenUp === 0 && isUnchanged
   const successes = calls.filter(({ kind }) => kind === 'value' || (kind === 'open' && !(hasTimedOut && isStuck)))
   const isRepeated = repeatedBy(successes)
   const lastEffect = successes.reduce((last, { position, isTimer }) => (isTimer ? last : Math.max(last, position)), 0)
@@ -113,7 +114,7 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
     ...(final && { final: final.name }),
     conflict: later && { step: retried.find(({ position }) => position === first)!.name, later: later.name },
     hidden:
-      isStuck && errors.length === 0
+      isUnchanged && errors.length === 0
         ? calls.find(({ kind, position, isStopped }) => kind === 'error' && position >= firstOpen && !isStopped)?.name
         : undefined
   }

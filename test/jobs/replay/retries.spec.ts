@@ -147,6 +147,18 @@ for (const kind of ['step', 'child']) {
 }
 
 describe('a retry', () => {
+  it('warns of a hidden error also if the handler leaves a later step open in each attempt', async () => {
+    await using kit = await replayMesh({ a: 1 })
+    await kit.start(async (ctx, { step }) => {
+      await step('a', { name: 'ask' }).catch(() => step('b', { name: 'ask' }))
+      ctx.step('slow', () => kit.mesh.sleep(3_600_000)).catch(() => {})
+      await step('clean up')
+      throw new Error('The first try has failed.')
+    })
+    await assert.rejects(kit.result(600_000))
+    assert.partialDeepStrictEqual(kit.eventsOf('job-step-ambiguous'), [{ step: 'ask' }])
+  })
+
   it('warns if one name hides a failed item from it, and runs the item once the handler throws its error', async () => {
     await using kit = await replayMesh({ a: 1 })
     const collecting =
