@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from ._attempt import Call, Frame, Interrupted, Misuse
 from ._bytecode import flow_of, names_of
-from ._late import Read, is_certain, is_late, is_later_item, is_shared, warn_once
+from ._late import Read, is_certain, is_late, is_later_item, is_shared, warn_if_alive, warn_once
 from ._logs import log
 from ._references import UNSET, content_of, functions_within
 from ._rounds import rounds_at
@@ -95,9 +95,13 @@ class Closure:
                     read = names_of(one.__code__, "LOAD_GLOBAL") - names_of(one.__code__, "STORE_GLOBAL")
                     values = {name: at.f_globals[name] for name in names if name in read and name in at.f_globals}
                     self._globals[id(one)] = self._globals.get(id(one), {}) | values
-        for one in functions_within([function, *args], _may_hide_reader(frame, stack, direct, results is not None)):
+        hidden = list(_hidden_readers(frame, stack, direct, results is not None))
+        for one in functions_within([function, *args], is_complete=bool(hidden)):
+            hidden = [reader for reader in hidden if reader[1] is not one.__code__]
             if one not in direct and one not in _accepted:
                 self._capture(one, frame, stack, results, is_held=True)
+        for code, reader, name in hidden:
+            warn_if_alive(reader, code, name)
 
     def _capture(
         self, function: FunctionType, frame: Frame, stack: list[FrameType], results: Results | None, is_held: bool
@@ -294,8 +298,10 @@ def is_bound_by_step(owner: Owner, frame: Frame) -> bool:
     return False
 
 
-def _may_hide_reader(frame: Frame, stack: list[FrameType], direct: dict[FunctionType, None], is_undo: bool) -> bool:
-    """Whether a loop can go on before this function ends, and has a function for its item that may be in an object."""
+def _hidden_readers(
+    frame: Frame, stack: list[FrameType], direct: dict[FunctionType, None], is_undo: bool
+) -> Iterator[tuple[CodeType, CodeType, str]]:
+    """The other functions that read the item of a loop which can go on before this one ends: owner, code and name."""
     is_async, is_branch = asyncio._get_running_loop() is not None, is_branch_of(frame)
     is_deferred = is_undo or is_branch
     for at in (*callers_in(stack), *(stacks_of_job(frame) if is_branch else ())):
@@ -303,9 +309,7 @@ def _may_hide_reader(frame: Frame, stack: list[FrameType], direct: dict[Function
         is_deferred = is_deferred or (is_async and not flow_of(code).is_awaited(at.f_lasti))
         if is_deferred and code.co_cellvars and (readers := readers_of_items(code, at.f_lasti)):
             visible = {id(one.__code__) for one in direct} | {id(one.f_code) for one in stack}
-            if any(id(reader) not in visible for reader in readers):
-                return True
-    return False
+            yield from ((code, reader, name) for reader, name in readers if id(reader) not in visible)
 
 
 @functools.lru_cache(maxsize=1024)

@@ -1,10 +1,11 @@
 """Decides whether a function that reads the item of a loop is used after its own round."""
 
 import asyncio
+import gc
 import inspect
 import sys
 from collections.abc import Iterator, Sequence
-from types import CodeType, FrameType
+from types import CodeType, FrameType, FunctionType
 from typing import Any, NamedTuple
 
 from ._attempt import FRAME, Frame
@@ -70,6 +71,13 @@ def is_certain(owner: Owner) -> bool:
     if owner.rounds.may_be_correct:
         warn_once(owner.code, owner.name)
     return not owner.rounds.may_be_correct
+
+
+@cached_by_code
+def warn_if_alive(reader: CodeType, owner: CodeType, name: str) -> None:
+    """A step may reach a function that it does not hold, for example through a global. This scans the heap once."""
+    if any(type(one) is FunctionType for one in gc.get_referrers(reader)):
+        warn_once(owner, name)
 
 
 @cached_by_code

@@ -133,10 +133,10 @@ def looped_globals(code: CodeType, offset: int) -> tuple[str, ...]:
 
 
 @cached_by_code
-def readers_of_items(code: CodeType, offset: int) -> tuple[CodeType, ...]:
-    """The inner functions that read an item of a loop around this offset."""
+def readers_of_items(code: CodeType, offset: int) -> tuple[tuple[CodeType, str], ...]:
+    """The inner functions that read an item of a loop around this offset, each with that variable."""
     items = {name for name in code.co_cellvars if use_of(code, name, offset).kind is Kind.ITEM}
-    return tuple(inner for inner in inner_codes(code) if not items.isdisjoint(inner.co_freevars))
+    return tuple((inner, name) for inner in inner_codes(code) for name in inner.co_freevars if name in items)
 
 
 @cached_by_code

@@ -272,6 +272,23 @@ def test_a_helper_that_begins_beside_its_running_loop_gets_a_warning(
     assert "in pausing() may read the variable 'name' after" in caplog.text
 
 
+REGISTRY: dict[str, Callable[[], Any]] = {}
+
+
+def test_a_function_that_a_step_may_reach_in_another_way_gets_a_warning(
+    pool: Pool, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def registering(job: Any, mail: Mail) -> None:
+        calls = []
+        for name in NAMES:
+            REGISTRY[name] = lambda: mail(name)
+            calls.append(job.step(f"m {name}", lambda key: REGISTRY[key](), name))
+        await asyncio.gather(*calls)
+
+    run_loop(pool, registering)
+    assert "in registering() may read the variable 'name' after" in caplog.text
+
+
 def test_a_loop_that_waits_for_its_threads_shares_its_item(pool: Pool) -> None:
     def handler(_: None, job: Job) -> list[str]:
         step: Any = job.step
