@@ -84,6 +84,8 @@ describe('joining and leaving, simulated', () => {
     const peers = names(3 + Math.floor(random() * 8))
     const network = begin(peers, chaos(seed, random), random, 500, 1)
     assertConverges(network, 30_000, 'before')
+    // A connection that is still being set up gets a longer grace period than the wait below.
+    network.run(5_000)
     const [door, ...rest] = peers
     const lonely = rest.pop()!
     // Connections are either reset or left half-open.
