@@ -14,14 +14,14 @@ import { estimateSize } from './core/view/encoded-size.ts'
 import { JoinDiagnostics } from './join-diagnostics.ts'
 import { OverlayLinks } from './overlay-links.ts'
 import { RecordSigner } from './record-signer.ts'
-import type { Membership, MembershipInit, Pinning } from './types.ts'
+import type { Distances, Membership, MembershipInit, Pinning } from './types.ts'
 import { Waiters } from './waiters.ts'
 
 const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
 
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
-export class MembershipDriver implements Membership, Pinning {
+export class MembershipDriver implements Membership, Pinning, Distances {
   /** Called when the node must stop because another copy keeps its identity. */
   onDisplaced: () => void = () => {}
   /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */
@@ -104,9 +104,18 @@ export class MembershipDriver implements Membership, Pinning {
     return this.#machine.contacts()
   }
 
-  /** The minimum recent round-trip time in ms, or undefined if none was measured on this connection. */
+  /** The filtered round-trip time in ms, or undefined if none was measured on this connection. */
   rtt(peer: string): number | undefined {
     return this.#machine.rtt(peer)
+  }
+
+  /** The round trip that `distance` rests on, without labels. Asking for it does not raise the rate of sampling. */
+  settledRoundTrip(peer: string): number | undefined {
+    return this.#machine.settledRoundTrip(peer)
+  }
+
+  distance(peer: string): number | undefined {
+    return this.#machine.distance(peer)
   }
 
   /** The signed record of a member or of this node, as the directory stores it. */

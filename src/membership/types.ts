@@ -39,6 +39,15 @@ export interface Membership {
  */
 export type FirstJoin = () => Promise<void> | undefined
 
+/** The measure of distance for every choice among peers. */
+export interface Distances {
+  /**
+   * The distance to a peer in ms of round trip, or undefined while it is unknown. Compare distances with `isNearer`.
+   * A peer that was asked for within the last minute is sampled often enough to follow a change of path within 10 s.
+   */
+  distance(peer: string): number | undefined
+}
+
 /** Keeps chosen peers in a view that cannot hold the whole mesh. */
 export interface Pinning {
   /**

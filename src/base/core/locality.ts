@@ -1,4 +1,4 @@
-/** Classifies nodes by locality: same node, zone, region or elsewhere. */
+/** The distance between two nodes, from their location labels and their round-trip time. */
 
 /** An index into `TIER_NAMES`, nearest first. */
 export type Tier = 0 | 1 | 2 | 3
@@ -31,4 +31,29 @@ export function tierOf(self: Location, other: Location): Tier {
   if (self.zone !== undefined && self.zone === other.zone && self.region === other.region) return 1
   if (self.region !== undefined && self.region === other.region) return 2
   return 3
+}
+
+/** The distance within a zone. It is below `LAN_MS`, because a round trip cannot tell one zone from the next. */
+const ZONE_MS = 2
+/** The distance within a region, and the least that a measurement gives. Differences below it are mostly noise. */
+export const LAN_MS = 5
+/** The least distance to a node that is labelled with another region. */
+const OTHER_REGION_MS = 10
+/** Distances within this factor count as equal. */
+const SIMILAR = 1.5
+
+/**
+ * The distance in ms of round trip. Labels override the measurement wherever both nodes have them, but other regions are
+ * still ranked by it. Undefined if neither labels nor `roundTrip` tell.
+ */
+export function distanceBetween(self: Location, other: Location, roundTrip: number | undefined): number | undefined {
+  const tier = tierOf(self, other)
+  if (tier !== 3) return tier === 0 ? 0 : tier === 1 ? ZONE_MS : LAN_MS
+  if (self.region !== undefined && other.region !== undefined) return Math.max(OTHER_REGION_MS, roundTrip ?? 0)
+  return roundTrip === undefined ? undefined : Math.max(LAN_MS, roundTrip)
+}
+
+/** Whether distance `a` is clearly less than `b`. If neither is nearer, the two count as equal. */
+export function isNearer(a: number, b: number): boolean {
+  return a * SIMILAR < b
 }

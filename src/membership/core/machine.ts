@@ -5,6 +5,7 @@ import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
+import { distanceTo, follow, settledRoundTrip } from './distances.ts'
 import type { MembershipEffect, MembershipInput } from './effects.ts'
 import { FailureDetector } from './failures/failure-detector.ts'
 import { expectHeartbeat, Heartbeats } from './failures/heartbeats.ts'
@@ -190,7 +191,16 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   }
 
   rtt(peer: string): number | undefined {
-    return this.#view.contacts.get(peer)?.rtt
+    return this.#view.contacts.get(peer)?.roundTrip.ms
+  }
+
+  settledRoundTrip(peer: string): number | undefined {
+    return settledRoundTrip(this.#view, peer)
+  }
+
+  distance(peer: string): number | undefined {
+    follow(this.#view, peer)
+    return distanceTo(this.#view, peer)
   }
 
   /**

@@ -69,14 +69,17 @@ export class Network {
     this.membership = withDefaults(options.membership)
   }
 
-  start(peer: string, init: { bootstrap?: string[]; skew?: number; zone?: string } = {}): SimulatedNode {
+  start(
+    peer: string,
+    init: { bootstrap?: string[]; skew?: number; zone?: string; unlabelled?: true } = {}
+  ): SimulatedNode {
     const former = this.nodes.get(peer)
     const skew = init.skew ?? former?.skew ?? 0
     const record: OverlayRecord = {
       peer,
       name: peer,
-      region: 'r',
-      zone: init.zone ?? 'z',
+      region: init.unlabelled ? undefined : 'r',
+      zone: init.unlabelled ? undefined : (init.zone ?? 'z'),
       addresses: [`/memory/${peer}`],
       incarnation: 1_000_000_000 + Math.floor(this.now) + skew,
       expires: 2_000_000_000 + Math.floor(this.now) + skew

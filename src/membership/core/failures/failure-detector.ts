@@ -1,5 +1,6 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
+import { isSampleDue, recordSample } from '../distances.ts'
 import { indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
 import { isInGrace, recordDelay } from '../slowness.ts'
 import { accuse, expireSuspicion } from '../status.ts'
@@ -10,14 +11,6 @@ import { distrustHeartbeats } from './heartbeats.ts'
 import { Isolation } from './isolation.ts'
 import { Stalls } from './stalls.ts'
 
-/** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
-const RTT_MAX_AGE_INTERVALS = 10
-/** The same for a connection that carries only heartbeats. */
-const IDLE_RTT_MAX_AGE_INTERVALS = 120
-/** The first samples are taken at every interval, because start-up load distorts them. */
-const EARLY_SAMPLES = 4
-/** In a sparse overlay they are further apart, because most connections carry no requests. */
-const SPARSE_EARLY_INTERVALS = 5
 /**
  * Failure timeouts before a never-connected member is probed. While a mesh forms on a busy machine, the helpers may not
  * be connected to it either, so a failed probe proves nothing.
@@ -102,8 +95,7 @@ export class FailureDetector {
     if (ping?.seq !== seq || this.#view.now - ping.at >= pingInterval(this.#view)) this.#stalls.answeredLate(contact)
     if (ping === undefined || ping.seq !== seq) return
     contact.ping = undefined
-    contact.rttAt = this.#view.steady
-    contact.measured(this.#view.now - ping.at)
+    recordSample(this.#view, contact, ping.at)
   }
 
   request(from: string, seq: number, target: string): void {
@@ -150,8 +142,9 @@ export class FailureDetector {
     // Mere bytes do not replace a ping: their sender's own pings wait behind them, so it has to hear ours.
     const withoutFrames = view.steady - Math.max(contact.heardAt, contact.excusedUntil)
     const isQuiet = withoutFrames >= pingInterval(view) && view.steady >= contact.pingAt
-    const unmeasured = view.steady - contact.rttAt >= rttMaxAge(contact, view.sparse) * pingInterval(view)
-    if ((isQuiet || unmeasured) && view.steady - contact.pingedAt >= pingInterval(view)) this.#ping(contact)
+    const isOverdue = view.steady - contact.pingedAt >= pingInterval(view)
+    if ((isQuiet && isOverdue) || ((isOverdue || contact.ping === undefined) && isSampleDue(view, contact)))
+      this.#ping(contact)
     contact.unresponsive = idle >= view.options.failureTimeout
     if (contact.unresponsive && !contact.hungUp && !isInGrace(view, contact) && !this.#stalls.mayRecover(contact)) {
       contact.hungUp = true
@@ -204,10 +197,4 @@ export class FailureDetector {
       else this.#probes.set(target, left)
     }
   }
-}
-
-/** In ping intervals. */
-function rttMaxAge({ trips, heardAt, heartbeatAt }: Contact, sparse: boolean): number {
-  if (trips.length < EARLY_SAMPLES) return sparse ? SPARSE_EARLY_INTERVALS : 1
-  return heardAt > heartbeatAt ? RTT_MAX_AGE_INTERVALS : IDLE_RTT_MAX_AGE_INTERVALS
 }

@@ -1,10 +1,6 @@
 /** Per-connection membership state: pings, round-trip times and acknowledged versions. */
 
-/**
- * Round-trip samples kept, which span over a minute. The minimum is used, because CPU load inflates samples, especially
- * while both ends are joining.
- */
-const RTT_SAMPLES = 8
+import { RoundTripFilter } from '../../../base/core/round-trip.ts'
 
 /** A connected peer, which may not be a member yet. */
 export class Contact {
@@ -40,9 +36,10 @@ export class Contact {
   /** The outstanding ping. */
   ping: { seq: number; at: number } | undefined
   pingedAt = Number.NEGATIVE_INFINITY
-  /** Recent round-trip times in ms. `rttAt` is the time of the latest sample. */
-  readonly trips: number[] = []
+  readonly roundTrip = new RoundTripFilter()
+  /** When the latest round trip was sampled, and until when a feature follows its distance, in steady ms. */
   rttAt = Number.NEGATIVE_INFINITY
+  followedUntil = Number.NEGATIVE_INFINITY
   /** We have answered its digest, so it needs only our changes after `sent`. */
   synced = false
   /** The highest local versions sent and acknowledged. `acked` never exceeds `sent`. */
@@ -91,14 +88,5 @@ export class Contact {
 
   get exchanged(): boolean {
     return this.received && this.confirmed
-  }
-
-  /** The minimum recent round-trip time in ms. */
-  get rtt(): number | undefined {
-    return this.trips.length === 0 ? undefined : Math.min(...this.trips)
-  }
-
-  measured(rtt: number): void {
-    if (this.trips.push(rtt) > RTT_SAMPLES) this.trips.shift()
   }
 }

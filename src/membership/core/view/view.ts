@@ -5,6 +5,7 @@
 
 import { MAX_PINNED } from '../../../../protocols/overlay/constants.ts'
 import type { Claim, SignedRecord } from '../../../../protocols/overlay/messages.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { tierOf } from '../../../base/core/locality.ts'
 import type { Random, Sink } from '../../../base/core/machine.ts'
 import { pick } from '../../../base/core/pick.ts'
@@ -19,6 +20,7 @@ import { MemberEntry } from './member-entry.ts'
 
 /** A smaller full mesh is cheap enough to complete at once. */
 const MIN_SURGE_SIZE = 10
+const MAX_ROUND_TRIPS = 1_024
 
 /** An update to forward at the end of the event-loop iteration. */
 export interface PendingUpdate {
@@ -45,6 +47,8 @@ export class MembershipView {
   readonly random: Random
   readonly known = new Map<string, MemberEntry>()
   readonly contacts = new Map<string, Contact>()
+  /** The last settled round trip to each peer, which outlasts the connection. `at` is in monotonic ms. */
+  readonly roundTrips = new BoundedMap<string, { ms: number; at: number }>(MAX_ROUND_TRIPS)
   /** Peers that a higher layer needs in the view. They may not be members yet. */
   readonly pinned = new Set<string>()
   readonly conflict = new IdentityConflict()
