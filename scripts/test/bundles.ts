@@ -15,7 +15,7 @@ const KEEP_MS = 2 * 3_600_000
 const ENTRIES = [
   'src/{index,testing/index,cli/main}.ts',
   'scripts/quickstart/{main,host}.ts',
-  'scripts/bench/ours/{*/voter,jobs/waiting-worker}.ts',
+  'scripts/bench/ours/{*/voter,jobs/waiting-worker,jobs/streaming-worker}.ts',
   'test/kit/{host,floods/stream-burst}.ts',
   'test/gateways/mcp/**/{fixture-server,fixture-tasks,fixture-legacy,stateful-server,conformance-deadlines}.ts',
   '{test,scripts}/**/{many-nodes,*script,*scripts}.ts'

@@ -43,6 +43,7 @@ import { replicatedChat } from './replicated-chat.ts'
 import { replicatedBacklog, replicatedJobs, replicatedWaiters } from './replicated-jobs.ts'
 import { replicatedLimits } from './replicated-limits.ts'
 import { replicatedSteps } from './replicated-steps.ts'
+import { replicatedStreams } from './replicated-streams.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { replicatedWaits } from './replicated-waits.ts'
 import { requests } from './requests.ts'
@@ -108,6 +109,7 @@ export const cases: readonly Case[] = [
   ...replicatedBacklog,
   replicatedWaiters,
   ...replicatedSteps,
+  ...replicatedStreams,
   ...replicatedWaits,
   ...replicatedChat,
   replicatedLimits,

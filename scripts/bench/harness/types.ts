@@ -51,6 +51,7 @@ export type Pattern =
   | 'replicated-topics'
   | 'replicated-waits'
   | 'replicated-chat'
+  | 'replicated-streams'
   | 'python'
   | 'large-mesh'
   | 'redial'
@@ -85,7 +86,7 @@ export interface Job {
   copies?: number
   /** Requests or unacknowledged messages outstanding at once; records of one fdatasync. */
   inFlight: number
-  /** Number of nodes, agents, subscriptions, consensus groups, steps or slots, depending on the pattern. */
+  /** Number of nodes, agents, subscriptions, consensus groups, steps, streams or slots, depending on the pattern. */
   size: number
   /** Jobs that stay queued during the measurement. */
   backlog?: number

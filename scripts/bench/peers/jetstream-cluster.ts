@@ -13,7 +13,7 @@ import { poll } from '../harness/poll.ts'
 import type { Receiver } from '../harness/types.ts'
 import { connectNats } from './nats-server.ts'
 
-/** The name of the stream, and its only subject. */
+/** The name of the stream, and its only subject unless the setup lists others. */
 export const STREAM = 'bench'
 const CONSUMER = 'reader'
 const CLUSTER_ATTEMPTS = 10
@@ -85,7 +85,7 @@ async function createStream(port: number, setup: StreamSetup): Promise<{ stream:
     return Number(name)
   }
   const stream = await leaderOf("the stream's leader", () =>
-    streams.add({ ...setup.stream, name: STREAM, subjects: [STREAM], storage: StorageType.File, num_replicas: 3 })
+    streams.add({ subjects: [STREAM], ...setup.stream, name: STREAM, storage: StorageType.File, num_replicas: 3 })
   )
   const consumer = await leaderOf("the consumer's leader", () =>
     consumers.add(STREAM, { ...setup.consumer, durable_name: CONSUMER })

@@ -1,13 +1,13 @@
 /** Peer: a JetStream stream with three replicas and a durable pull consumer, through the official client without TLS. */
 import { AckPolicy, type PubAck } from '@nats-io/jetstream'
-import { createInbox, type NatsConnection } from '@nats-io/transport-node'
+import { createInbox, type NatsConnection, type Payload } from '@nats-io/transport-node'
 import type { Contender } from '../harness/types.ts'
 import { counter, oneWay } from '../workloads/load.ts'
 import { consumeStream, STREAM } from './jetstream-cluster.ts'
 import { connectNats } from './nats-server.ts'
 
 /** The messages that the consumer asks for at once. */
-const PREFETCH = 4_096
+export const PREFETCH = 4_096
 /** An acknowledgement covers all earlier messages, as a position in the mesh does, and each one is a Raft entry. */
 const ACK_INTERVAL = 4_096
 
@@ -35,13 +35,14 @@ export function streamContender(sync: boolean): Contender {
 
     async connect(job, address, tally) {
       const connection = await connectNats(address)
-      return { run: oneWay(job, tally, publisherOn(connection)), close: () => connection.close() }
+      const publish = publisherOn(connection)
+      return { run: oneWay(job, tally, (data) => publish(STREAM, data as Uint8Array)), close: () => connection.close() }
     }
   }
 }
 
 /** Cheaper than `jetstream().publish()`, which makes a reply subject and a timer for each message. */
-function publisherOn(connection: NatsConnection): (data: unknown) => Promise<void> {
+export function publisherOn(connection: NatsConnection): (subject: string, data: Payload) => Promise<void> {
   const options = { reply: createInbox() }
   // The leader acknowledges the publications of one connection in order.
   const waiting: PromiseWithResolvers<void>[] = []
@@ -52,10 +53,10 @@ function publisherOn(connection: NatsConnection): (data: unknown) => Promise<voi
       else reject(error ?? new Error(`JetStream refused a publication: ${reply.string() || 'no responders'}`))
     }
   })
-  return (data) => {
+  return (subject, data) => {
     const acknowledged = Promise.withResolvers<void>()
     waiting.push(acknowledged)
-    connection.publish(STREAM, data as Uint8Array, options)
+    connection.publish(subject, data, options)
     return acknowledged.promise
   }
 }

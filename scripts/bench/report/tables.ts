@@ -18,7 +18,9 @@ const PLAIN_JOB = 'From `send()` to a handler'
 const NO_JOBS = 'Without them'
 const TURN_10 = 'Turn 10'
 const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
-const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'JetStream, synced' }
+const UNSYNCED = { 'jetstream-unsynced': 'JetStream, not synced' }
+const JETSTREAM = { ...UNSYNCED, jetstream: 'JetStream, synced' }
+const DIRECT = { direct: 'Direct reply streams' }
 
 const against = (name: string, measured: string, peers: Record<string, string>): TableRow[] =>
   Object.entries(peers).map(([contender, peer]) => [`${name}/${contender}`, measured, peer])
@@ -60,6 +62,10 @@ export const SIDE_BY_SIDE: Tables = {
     ...against('replicated-steps', 'Steps of jobs', STEP_PEERS),
     ...against('replicated-steps-lone', 'One step at a time', STEP_PEERS),
     ...against('replicated-job-lone', 'One empty job, from `send()` to its result', STEP_PEERS)
+  ],
+  streams: [
+    ...against('replicated-streams-100-cpu', 'A token of 100 streaming jobs', UNSYNCED),
+    ...against('replicated-streams-1k-cpu', 'A token of 1,000 streaming jobs', UNSYNCED)
   ]
 }
 
@@ -96,6 +102,18 @@ const smallCallRows = (link: string, conditions: string): TableRow[] =>
     )
   )
 
+/** The CPU time against JetStream is the workload's main figure, and has its own table. */
+const streamRows = (size: string, jobs: string): TableRow[] => [
+  ...against(`replicated-streams-${size}-cpu`, `A token of ${jobs} streaming jobs`, DIRECT),
+  ...against(`replicated-streams-${size}-cores`, `Cores in use with ${jobs} jobs`, { ...DIRECT, ...UNSYNCED }),
+  ...['p50', 'p99'].flatMap((percentile) =>
+    against(`replicated-streams-${size}-${percentile}`, `Delay of a token with ${jobs} jobs`, {
+      ...DIRECT,
+      ...UNSYNCED
+    })
+  )
+]
+
 /** The emulated links. The link bounds these rows, so the summary does not count them as comparisons with NATS. */
 const LINKS: Tables = {
   'link-time': transferRows('time'),
@@ -120,6 +138,7 @@ export const BOUNDS: Tables = {
     ['mcp-tool-calls/mcp-sdk', 'Tool calls through the MCP bridge and one hop', "The SDK's own server"]
   ],
   commit: [['replicated-steps-commit/sends', 'One step at a time', 'One replicated `send()`']],
+  'stream-details': [...streamRows('100', '100'), ...streamRows('1k', '1,000')],
   waits: [
     [
       'replicated-waits-notify-running/plain-job',

@@ -3,7 +3,8 @@ import type { ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import type { Agent, Node } from '../../../../src/index.ts'
-import { cpuSecondsOf, peakMiBOf } from '../../harness/other-process.ts'
+import { watchCpu } from '../../harness/cpu-by-role.ts'
+import { peakMiBOf } from '../../harness/other-process.ts'
 import { Forked } from '../../harness/process.ts'
 import { isProfiling, profileName } from '../../harness/profile.ts'
 import type { Job } from '../../harness/types.ts'
@@ -62,11 +63,7 @@ export class Deployment implements AsyncDisposable {
 
   /** Returns a function that gives each role's CPU time since this call, per message. */
   watchCpu(): (messages: number) => Record<string, number> {
-    const roles = Object.entries({ worker: [this.worker.pid!], gateway: [this.#gateway.pid], voters: this.#plane.pids })
-    const read = (): number[] => roles.map(([, pids]) => pids.reduce((sum, pid) => sum + cpuSecondsOf(pid), 0))
-    const before = read()
-    return (messages) =>
-      Object.fromEntries(read().map((now, i) => [`${roles[i]![0]} CPU µs`, ((now - before[i]!) * 1e6) / messages]))
+    return watchCpu({ worker: [this.worker.pid!], gateway: [this.#gateway.pid], voters: this.#plane.pids })
   }
 
   [Symbol.asyncDispose](): Promise<void> {
