@@ -83,7 +83,8 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
         mesh.partition([0], [2])
         members.push(await join(mesh, 2, delivery))
       }
-      const dropped = await publish(mesh, { 5: joinWithoutVoter, 20: () => mesh.heal() })
+      // The member is announced at about the 18th publication, and each later one names it with even odds.
+      const dropped = await publish(mesh, { 5: joinWithoutVoter, 35: () => mesh.heal() })
       const seen = members.flatMap((member) => member.seen)
       assert.deepEqual([new Set(seen).size, seen.length], [COUNT - dropped, COUNT - dropped])
       assert.equal(dropped > 0, delivery === 'at-most-once')
