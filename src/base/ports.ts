@@ -181,6 +181,8 @@ export interface Host {
   welcome?(channel: Channel, peer: string): void
   /** Set by the node. Returns the round-trip time in ms, from which the host sizes its flow-control windows. */
   roundTrip?: (peer: string) => number | undefined
+  /** Set by the node. Returns the distance in ms, by which the host chooses relays. */
+  distance?: (peer: string) => number | undefined
   /** Set by the node. The host keeps the addresses of members, and may forget those of other unconnected peers. */
   isMember?: (peer: string) => boolean
   /**

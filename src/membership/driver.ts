@@ -26,6 +26,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   onDisplaced: () => void = () => {}
   /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */
   onOutranked: () => void = () => {}
+  /** Called after each sample of the round trip to a peer. */
+  onMeasured: (peer: string) => void = () => {}
   readonly #init: MembershipInit
   readonly #machine: MembershipMachine
   readonly #links: OverlayLinks
@@ -114,8 +116,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     return this.#machine.settledRoundTrip(peer)
   }
 
-  distance(peer: string): number | undefined {
-    return this.#machine.distance(peer)
+  distance(peer: string, follows = true): number | undefined {
+    return this.#machine.distance(peer, follows)
   }
 
   /** The signed record of a member or of this node, as the directory stores it. */
@@ -274,6 +276,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         break
       case 'progress':
         this.#recheckWaiters()
+        break
+      case 'measured':
+        this.onMeasured(effect.peer)
         break
       case 'sign':
         if (effect.incarnation > this.#machine.self.incarnation) this.onOutranked()

@@ -43,9 +43,10 @@ export type FirstJoin = () => Promise<void> | undefined
 export interface Distances {
   /**
    * The distance to a peer in ms of round trip, or undefined while it is unknown. Compare distances with `isNearer`.
-   * A peer that was asked for within the last minute is sampled often enough to follow a change of path within 10 s.
+   * A peer that was asked for within the last minute is sampled often enough to follow a change of path within 10 s,
+   * unless `follows` was false.
    */
-  distance(peer: string): number | undefined
+  distance(peer: string, follows?: boolean): number | undefined
 }
 
 /** Keeps chosen peers in a view that cannot hold the whole mesh. */

@@ -55,6 +55,7 @@ export class Libp2pHost implements Host {
   onConnect: (peer: string) => void = () => {}
   onDisconnect: (peer: string) => void = () => {}
   roundTrip: (peer: string) => number | undefined = () => undefined
+  distance: (peer: string) => number | undefined = () => undefined
   isMember: (peer: string) => boolean = () => false
   refusalBy: (peer: string) => string | undefined = () => undefined
   /** Whether the gate or certificate admission forbids a peer whose latest IP address is `ip`. */

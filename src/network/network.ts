@@ -100,7 +100,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const connectionProtector = options.privateNetwork && (await loadProtector(options.privateNetwork))
   const names = new NameResolver((host, ip) => gate.checkDial(host, ip))
   const discovery = new DiscoveryDialer()
-  const transports = await transportsOf(options, limits, gate)
+  const transports = await transportsOf(options, limits, gate, (peer) => (host as Host).distance?.(peer))
   const services = {
     memoryPeerStore: memoryPeerStore(systemClock),
     // Identify runs once per connection. Gossipsub, the DHT and the relay client ignore a peer for which it timed out.
@@ -189,13 +189,14 @@ type TransportFactory = (components: never) => Transport
 async function transportsOf(
   options: NetworkOptions,
   limits: HostLimits,
-  gate: ConnectionGate
+  gate: ConnectionGate,
+  distance: (peer: string) => number | undefined
 ): Promise<TransportFactory[]> {
   const { tcp = true, quic = false, nat = false, listen, modules, privateNetwork } = options
   const transports: TransportFactory[] = []
   if (tcp) transports.push(coalescingTcp({ shared: nat, onServer: (server) => gate.guardServer(server) }))
   if (quic) transports.push(await loadQuic(limits))
-  transports.push(withRelayPaths(relayTransport(limits, listen.length === 0 || nat)))
+  transports.push(withRelayPaths(relayTransport(limits, listen.length === 0 || nat, distance)))
   for (const create of checkedFactories('transports', 'dial', modules?.transports)) {
     transports.push(privateNetwork === undefined ? create : (components) => requireProtection(create(components)))
   }

@@ -10,6 +10,7 @@ import { isLoopback } from '@libp2p/utils'
 import type { RelayConfig } from './core/options.ts'
 import type { HostLimits } from './limits.ts'
 import { discardLateReservations } from './patches/late-reservations.ts'
+import { preferNearRelays } from './patches/nearer-relays.ts'
 import { type LimitListener, manageCircuits } from './patches/relay-circuits.ts'
 import { renewReservations } from './patches/renewed-reservations.ts'
 
@@ -103,20 +104,23 @@ function withoutSearch(components: CircuitRelayTransportComponents, hidden: bool
 }
 
 /**
- * Dials through relays, and reserves slots on the first peers to connect. `hidden` means that this node may not be
- * directly dialable.
+ * Dials through relays, and reserves slots on the first peers to connect, until nearer ones are known. `hidden` means
+ * that this node may not be directly dialable.
  */
 export function relayTransport(
   limits: HostLimits,
-  hidden: boolean
+  hidden: boolean,
+  distance: (peer: string) => number | undefined
 ): (components: CircuitRelayTransportComponents) => Transport {
   return (components) => {
+    const discoveryFilter = candidates(components, hidden)
     const create = circuitRelayTransport({
-      discoveryFilter: candidates(components, hidden),
+      discoveryFilter,
       maxInboundStopStreams: limits.relayedConnections,
       maxOutboundStopStreams: limits.relayedConnections
     })
-    return discardLateReservations(renewReservations(create(withoutSearch(components, hidden)), components))
+    const transport = renewReservations(create(withoutSearch(components, hidden)), components)
+    return discardLateReservations(preferNearRelays(transport, components, discoveryFilter, distance))
   }
 }
 

@@ -350,6 +350,7 @@ export class Services {
     }
     membership.onOutranked = () => this.delivery.cloned()
     host.roundTrip = (peer) => membership.rtt(peer)
+    host.distance = (peer) => membership.distance(peer, false)
     host.isMember = (peer) => membership.member(peer) !== undefined
     host.onDirect = (peer) => links.leaveRelay(peer)
     host.onReachability = (reachability) => this.emit({ kind: 'reachability', ...reachability })

@@ -67,7 +67,7 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     if (event.kind === 'agent-up') placedHosts.check(event.name)
   }
   const routeSync = new RouteSync(membership, router, clock, changed, claims)
-  const foreign = new ForeignTable(router, emit, claims)
+  const foreign = new ForeignTable(router, emit, claims, clock)
   const resolver = new Resolver({
     ...components,
     router,

@@ -1,5 +1,7 @@
 /** Adds external hosts, reached through gateways, to the routing table. */
 
+import { RoundTripFilter } from '../base/core/round-trip.ts'
+import type { Clock } from '../base/ports.ts'
 import type { Router } from './core/router.ts'
 import type { AgentChange } from './events.ts'
 import type { ForeignHost } from './foreign-types.ts'
@@ -11,6 +13,7 @@ export const FOREIGN_INSTANCE = 'foreign'
 interface ForeignEntry {
   host: ForeignHost
   readonly agents: Set<string>
+  readonly roundTrip: RoundTripFilter
 }
 
 /** Gateways report their hosts here. An agent that a host has not announced is reachable only by naming that host. */
@@ -19,8 +22,10 @@ export class ForeignTable {
   readonly #router: Router
   readonly #emit: (event: AgentChange) => void
   readonly #claims: Claims
+  readonly #clock: Clock
 
-  constructor(router: Router, emit: (event: AgentChange) => void, claims: Claims) {
+  constructor(router: Router, emit: (event: AgentChange) => void, claims: Claims, clock: Clock) {
+    this.#clock = clock
     this.#claims = claims
     this.#router = router
     this.#emit = emit
@@ -35,7 +40,7 @@ export class ForeignTable {
   up(host: ForeignHost): void {
     const { peer, region, zone } = host
     const known = this.#hosts.get(peer)
-    if (known === undefined) this.#hosts.set(peer, { host, agents: new Set() })
+    if (known === undefined) this.#hosts.set(peer, { host, agents: new Set(), roundTrip: new RoundTripFilter() })
     else known.host = host
     this.#router.locate({ peer, region, zone, foreign: true })
   }
@@ -65,10 +70,12 @@ export class ForeignTable {
     if (this.#hosts.get(peer)?.agents.delete(agent) === true) this.#settle(peer, agent)
   }
 
-  /** Reports a round-trip time in ms, for load balancing. */
+  /** Reports a round-trip time in ms. Gateways sample rarely, so the first one already counts for the distance. */
   measured(peer: string, rtt: number): void {
-    const host = this.at(peer)
-    if (host !== undefined) this.#router.locate({ ...host, foreign: true }).rtt = rtt
+    const roundTrip = this.#hosts.get(peer)?.roundTrip
+    if (roundTrip === undefined) return
+    roundTrip.add(rtt, this.#clock.monotonic())
+    this.#router.measured(peer, roundTrip.ms)
   }
 
   down(peer: string): void {

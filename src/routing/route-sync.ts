@@ -5,7 +5,6 @@ import { parseDurations, parseOperations } from '../../protocols/jobs/operations
 import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
-import { isLive } from '../membership/core/view/claim.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Router } from './core/router.ts'
@@ -30,7 +29,7 @@ export interface Claims {
   refuses(name: string, peer: string, hasHandlers?: boolean): boolean
 }
 
-type MeasuredMembership = Membership & Pick<MembershipDriver, 'rtt' | 'contacts'>
+type MeasuredMembership = Membership & Pick<MembershipDriver, 'rtt' | 'settledRoundTrip' | 'distance' | 'onMeasured'>
 
 /** `operations` are those of an instance that went down with its node, if it had announced them. */
 type Emit = (event: AgentChange | PeerEvent, operations?: ReadonlySet<number>) => void
@@ -38,7 +37,7 @@ type Emit = (event: AgentChange | PeerEvent, operations?: ReadonlySet<number>) =
 const PREFIX = 'agent/'
 /** Maximum names whose last node is remembered. */
 const MAX_LAST_PEERS = 10_000
-/** How often round-trip times are copied to the router. */
+/** How often membership is told which distances matter. */
 const REFRESH_MS = 1_000
 
 /** The key under which a node announces an instance of an agent. */
@@ -54,8 +53,6 @@ export class RouteSync {
   readonly #claims: Claims
   /** The last node of each name that has no instance, and when it lost that instance in monotonic ms. */
   readonly #lastPeers = new BoundedMap<string, { peer: string; at: number }>(MAX_LAST_PEERS)
-  /** The peers that were connected at the last refresh. */
-  #connected: readonly string[] = []
   #timer: Timer | undefined
 
   constructor(membership: MeasuredMembership, router: Router, clock: Clock, emit: Emit, claims: Claims) {
@@ -65,6 +62,7 @@ export class RouteSync {
     this.#clock = clock
     this.#emit = emit
     membership.subscribe((event) => this.#changed(event))
+    membership.onMeasured = (peer) => this.#measure(peer)
     this.#refresh()
   }
 
@@ -118,7 +116,8 @@ export class RouteSync {
     const { peer, name } = record
     switch (event.kind) {
       case 'member-up':
-        this.#router.locate(record).rtt = this.#membership.rtt(peer)
+        this.#router.locate(record)
+        this.#measure(peer)
         this.#emit({ kind: 'peer-joined', peer, name })
         break
       case 'member-down':
@@ -201,14 +200,17 @@ export class RouteSync {
     this.#lastPeers.set(name, { peer, at: this.#clock.monotonic() })
   }
 
+  #measure(peer: string): void {
+    const settled = this.#membership.settledRoundTrip(peer)
+    this.#router.measured(peer, settled, this.#membership.rtt(peer) ?? settled)
+  }
+
+  /** This also covers directory results, which are not members, and measurements that have expired. */
   #refresh(): void {
-    const connected = this.#membership.contacts()
-    for (const peer of new Set([...this.#connected, ...connected])) {
-      const member = this.#membership.member(peer)
-      if (member !== undefined && isLive(member.state))
-        this.#router.locate(member.record).rtt = this.#membership.rtt(peer)
+    for (const peer of this.#router.takeCandidates()) {
+      this.#membership.distance(peer)
+      this.#measure(peer)
     }
-    this.#connected = connected
     this.#timer = this.#clock.after(this.#clock.align?.(REFRESH_MS) ?? REFRESH_MS, () => this.#refresh())
   }
 }

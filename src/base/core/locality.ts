@@ -19,6 +19,8 @@ export interface Locality extends Location {
   readonly tier: Tier
   /** Measured round trip in ms; undefined until there is one. */
   rtt: number | undefined
+  /** See `distanceBetween`. It follows the measurements only in steps that may change a choice. */
+  distance: number | undefined
   /** Self-reported load, from 0 (idle) to 1 (saturated). */
   load: number
   /** The node has announced that it has no data folder. */
@@ -39,6 +41,8 @@ const ZONE_MS = 2
 export const LAN_MS = 5
 /** The least distance to a node that is labelled with another region. */
 const OTHER_REGION_MS = 10
+/** The least wait that justifies leaving the LAN or the region. Shorter queues come and go by themselves. */
+const MIN_SPILL_MS = 50
 /** Distances within this factor count as equal. */
 const SIMILAR = 1.5
 
@@ -56,4 +60,13 @@ export function distanceBetween(self: Location, other: Location, roundTrip: numb
 /** Whether distance `a` is clearly less than `b`. If neither is nearer, the two count as equal. */
 export function isNearer(a: number, b: number): boolean {
   return a * SIMILAR < b
+}
+
+/**
+ * How long work waits for a worker at distance `near` before one at `far` may take it, in ms. Nobody knows when the near
+ * worker will be free. Waiting for as long as the detour takes costs at most twice the better choice.
+ */
+export function spillDelay(near: number, far: number): number {
+  if (!isNearer(near, far)) return 0
+  return isNearer(LAN_MS, far) ? Math.max(MIN_SPILL_MS, far - near) : far - near
 }

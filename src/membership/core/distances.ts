@@ -51,6 +51,7 @@ export function recordSample(view: MembershipView, contact: Contact, sentAt: num
   contact.rttAt = view.steady
   roundTrip.add(view.now - sentAt, view.now, disturbanceOf(view, peer, sentAt))
   if (roundTrip.isSettled) view.roundTrips.touch(peer, { ms: roundTrip.ms!, at: view.now })
+  view.sink.push({ kind: 'measured', peer })
 }
 
 function disturbanceOf({ traffic, own, known }: MembershipView, peer: string, sentAt: number): Disturbance {

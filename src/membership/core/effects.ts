@@ -57,3 +57,5 @@ export type MembershipEffect =
   | { kind: 'hang-up'; peer: string }
   /** An acknowledgement or exchange has advanced, so waiters should recheck their conditions. */
   | { kind: 'progress' }
+  /** The round trip to the peer has been sampled. */
+  | { kind: 'measured'; peer: string }

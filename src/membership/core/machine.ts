@@ -198,8 +198,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return settledRoundTrip(this.#view, peer)
   }
 
-  distance(peer: string): number | undefined {
-    follow(this.#view, peer)
+  distance(peer: string, follows = true): number | undefined {
+    if (follows) follow(this.#view, peer)
     return distanceTo(this.#view, peer)
   }
 

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import type { Connection, Libp2p, PeerId } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { Multiaddr } from '@multiformats/multiaddr'
+import { isNearer } from '../../base/core/locality.ts'
 import type { Host } from '../../base/ports.ts'
 import { localIps } from '../../system/interfaces.ts'
 import { PeerQuota } from '../core/peer-quota.ts'
@@ -27,7 +28,7 @@ const OTHER_PEER = /UnexpectedPeer|does not match expected|but connected to/
 export interface RouteComponents {
   readonly libp2p: Libp2p
   readonly detours: DetourConnector
-  readonly host: Pick<Host, 'detour'>
+  readonly host: Pick<Host, 'detour' | 'distance'>
   /** Whether the gate or certificate admission forbids the peer, whose latest IP address is `ip`. */
   forbids(peer: string, ip: string | undefined): boolean
 }
@@ -69,9 +70,21 @@ export class Routes {
       .reverse()
       .sort((a, b) => Number(!this.#toRelay(a)) - Number(!this.#toRelay(b)))
       .slice(0, MAX_RELAYS)
-    const routes = new Set([...worked.filter(isDirect), ...near, ...worked, ...relays, ...direct])
+    const relayed = this.#nearestFirst([...worked.filter((route) => !isDirect(route)), ...relays])
+    const routes = new Set([...worked.filter(isDirect), ...near, ...relayed, ...direct])
     for (const own of [libp2p.peerId, id]) routes.delete(own.toString())
     return [...routes]
+  }
+
+  /** Moves a connected relay to the front if it is clearly nearer than the first, which has a head start. */
+  #nearestFirst(routes: string[]): string[] {
+    const distanceTo = (route: string): number | undefined =>
+      this.#toRelay(route) && this.#components.host.distance?.(route)
+    const nearest = routes.reduce((best, route) => {
+      const [known, distance] = [distanceTo(best), distanceTo(route)]
+      return known !== undefined && distance !== undefined && isNearer(distance, known) ? route : best
+    }, routes[0]!)
+    return routes.length === 0 ? routes : [nearest, ...routes]
   }
 
   /** The relay of a route, if this node has to connect to it first. */

@@ -50,6 +50,7 @@ export function explain(
   const isProtected = (declaredProtection(security) | policy.demands(type, name)) !== 0
   const carried = { traffic, lane: lane.chosen, numbered, isProtected, sent }
   const transport = transportOf(components, sent === undefined ? chosen?.peer : sent.peer || undefined, carried)
+  const distance = candidates.find((candidate) => candidate.peer === chosen?.peer)?.distance
   return {
     sent: undefined,
     pattern: {
@@ -69,6 +70,7 @@ export function explain(
     authority: authorityOf(components, { ...message, type }, name, host.peer, chosen?.peer),
     overlay: components.overlay.explain(),
     member: chosen,
+    ...(distance !== undefined && { distance }),
     runnersUp: candidates.filter(
       (candidate) => candidate.peer !== chosen?.peer || candidate.instance !== chosen.instance
     ),

@@ -39,6 +39,8 @@ export interface Explanation {
   overlay: Choice<OverlayType>
   /** The receiving instance. Undefined if there is none, and for publications. */
   member: { peer: string; instance: string } | undefined
+  /** The distance to the receiving instance in ms, as in `runnersUp`. Absent without one, and until it is measured. */
+  distance?: number
   /** The other candidate instances, nearest first, each with a reason. */
   runnersUp: CandidateExplanation[]
   /** The subscribers. Undefined for a message to an agent. */

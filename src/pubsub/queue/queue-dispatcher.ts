@@ -82,7 +82,7 @@ export class QueueDispatcher implements WaySender<string> {
   #session: number | undefined
   #timer: Timer | undefined
   /** The groups that have asked for a dispatch before the next tick. */
-  readonly #wakeUps = new Map<string, Timer>()
+  readonly #wakeUps = new Map<string, { timer: Timer; at: number }>()
   #handoverAt: number | undefined
   #stopped = false
 
@@ -329,7 +329,7 @@ export class QueueDispatcher implements WaySender<string> {
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
-    for (const timer of this.#wakeUps.values()) timer.cancel()
+    for (const { timer } of this.#wakeUps.values()) timer.cancel()
     for (const group of this.#groups.values()) group.close()
     this.#reportDrops()
     this.#losses.flush(this.#c.clock.monotonic(), this.#c.outbound.peers)
@@ -365,6 +365,7 @@ export class QueueDispatcher implements WaySender<string> {
       serial: () => ++this.#serial,
       send: (peer, assignment) => this.#send(peer, { ...assignment, session }),
       writable: (peer) => peer === self || outbound.ready([peer]),
+      distance: (peer) => membership.distance(peer),
       isTransferring: (peer) => this.#isTransferring(peer),
       batchBytes: (peer) => this.#batchBytes(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
@@ -455,12 +456,15 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   #dispatchAfter(queue: string, delay: number): void {
-    if (this.#wakeUps.has(queue)) return
+    const at = this.#c.clock.monotonic() + delay
+    const known = this.#wakeUps.get(queue)
+    if (known !== undefined && known.at <= at) return
+    known?.timer.cancel()
     const wake = (): void => {
       this.#wakeUps.delete(queue)
       if (this.#groups.has(queue)) this.#touch(this.#group(queue))
     }
-    this.#wakeUps.set(queue, this.#c.clock.after(delay, wake))
+    this.#wakeUps.set(queue, { timer: this.#c.clock.after(delay, wake), at })
   }
 
   #dispatch(): void {

@@ -81,6 +81,7 @@ export class ReplicatedTopics {
       emit,
       letterKept,
       limits: { messageBytes: limits.messageBytes, letters: own.deadLetters, queue: limits.queue, retention },
+      distance: (peer) => membership.distance(peer),
       isGone: (peer) => peer !== self && !membership.partial && membership.member(peer) === undefined,
       isMember: (peer) => locator.admits(peer),
       isVoter: (peer) => peer === self || (locator.members().includes(peer) && locator.admits(peer))

@@ -1,6 +1,6 @@
 /** Explains the router's choice among the instances of an agent. */
 
-import { TIER_NAMES } from '../../base/core/locality.ts'
+import { LAN_MS, type Locality, TIER_NAMES } from '../../base/core/locality.ts'
 import type { Member, TargetGroup } from './target-group.ts'
 
 export interface CandidateExplanation {
@@ -10,10 +10,15 @@ export interface CandidateExplanation {
   tier: string
   /** The measured round-trip time in ms, if any. */
   rtt: number | undefined
+  /**
+   * The distance that routing compares, in ms: the round trip, but at least 5, unless `region` and `zone` decide.
+   * Undefined until it is measured.
+   */
+  distance: number | undefined
   load: number
   inFlight: number
   circuit: 'closed' | 'open' | 'half-open'
-  /** Expected wait in ms with the tier's penalty: lower is better. */
+  /** Expected wait in ms plus the distance: lower is better. */
   score: number
   reason: string
 }
@@ -31,7 +36,6 @@ export function explainChoice(
   group: TargetGroup,
   chosen: Member | undefined,
   now: number,
-  penalties: readonly number[],
   keyed: boolean
 ): RoutingExplanation {
   const candidates = [...group.members()].map((member): CandidateExplanation => {
@@ -41,10 +45,11 @@ export function explainChoice(
       instance: member.instance,
       tier: TIER_NAMES[locality.tier],
       rtt: locality.rtt,
+      distance: locality.distance,
       load: locality.load,
       inFlight: member.inFlight,
       circuit: circuit?.state ?? 'closed',
-      score: group.cost(member) + penalties[locality.tier]!,
+      score: group.cost(member),
       reason: reason(group, member, chosen, now, keyed)
     }
   })
@@ -57,18 +62,26 @@ export function explainChoice(
 
 function reason(group: TargetGroup, member: Member, chosen: Member | undefined, now: number, keyed: boolean): string {
   const { locality, circuit } = member.target
-  const tier = TIER_NAMES[locality.tier]
+  const place = placeOf(locality)
   if (circuit !== undefined && !circuit.admits(now)) {
     const wait = Math.max(0, Math.ceil(circuit.retryAt - now))
     return circuit.state === 'open' ? `circuit open for another ${wait} ms` : 'circuit half open, probes in flight'
   }
   if (keyed) return member === chosen ? 'owns the key' : 'another member owns the key'
   if (member === chosen)
-    return group.busy(member) ? `${tier}, lowest cost among busy instances` : `${tier}, nearest free instance`
+    return group.busy(member) ? `${place}, lowest cost among busy instances` : `${place}, nearest free instance`
   if (chosen === undefined) return 'does not match the target'
-  const nearer = chosen.target.locality.tier
-  if (locality.tier > nearer) return `farther away than the chosen one (${TIER_NAMES[nearer]})`
-  if (group.busy(member)) return `${tier}, busy`
-  if (locality.tier < nearer) return `${tier}, does not match the target`
-  return group.cost(member) > group.cost(chosen) ? `${tier}, costs more` : `${tier}, not sampled this time`
+  const bandOf = (one: Member): number => group.bands.findIndex((band) => band.includes(one))
+  if (bandOf(member) > bandOf(chosen)) return `farther away than the chosen one (${placeOf(chosen.target.locality)})`
+  if (group.busy(member)) return `${place}, busy`
+  if (bandOf(member) < bandOf(chosen) && chosen.target.locality.distance !== undefined)
+    return `${place}, does not match the target`
+  return member.inFlight > chosen.inFlight || locality.load > chosen.target.locality.load
+    ? `${place}, costs more`
+    : `${place}, not sampled this time`
+}
+
+function placeOf({ tier, distance }: Locality): string {
+  if (tier < 3 || distance === undefined) return TIER_NAMES[tier]
+  return distance <= LAN_MS ? 'same network' : `${Math.round(distance)} ms away`
 }

@@ -3,8 +3,9 @@
 import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { internalize } from '../../base/core/internalize.ts'
-import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
+import { distanceBetween, isNearer, LAN_MS, type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
+import type { Topology } from './bands.ts'
 import { Candidates, isUntried, mayHandle } from './candidates.ts'
 import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
 import { explainChoice, type RoutingExplanation } from './explain.ts'
@@ -27,6 +28,8 @@ const MAX_DEPARTED = 4_096
 const MAX_OFFERS = 32
 /** The names, and the operations of each, that are remembered after their instances have gone. */
 const MAX_ANNOUNCED = 4_096
+/** A distance that changes by less than this fraction regroups no pool. */
+const DISTANCE_STEP = 0.05
 
 /** What routing needs of a message template. */
 export interface Route {
@@ -43,12 +46,13 @@ export interface RouterOptions {
 }
 
 /**
- * Pure state. The owner reports topology (`locate`, `add`, `remove`) and calls (`began`, `ended`), and passes the time
- * in monotonic ms.
+ * Pure state. The owner reports topology (`locate`, `measured`, `add`, `remove`) and calls (`began`, `ended`), and passes
+ * the time in monotonic ms.
  *
  * @example
  * const router = new Router({ self, random, events, defer: queueMicrotask })
- * router.locate({ peer, region: 'eu', zone: 'eu-a' }).rtt = 0.4
+ * router.locate({ peer, region: 'eu', zone: 'eu-a' })
+ * router.measured(peer, 0.4)
  * router.add('worker', peer, 'w1')
  * const member = router.choose('worker', type, now)
  * if (member === undefined) // router.has('worker') ? ERR_CIRCUIT_OPEN : ERR_NO_RESPONDERS
@@ -68,6 +72,8 @@ export class Router {
   readonly #departed = new BoundedSet<string>(MAX_DEPARTED)
   readonly #announced = new BoundedMap<string, Set<number>>(MAX_ANNOUNCED)
   readonly #groups = new Map<string, TargetGroup>()
+  readonly #topology: Topology = { version: 0, isWide: false }
+  readonly #used: TargetGroup[] = []
   /** Targets that have a circuit breaker, least recently failed first. At most `maxCircuits`. */
   readonly troubled = new Set<Target>()
   readonly timeouts: TimeoutCircuits
@@ -88,7 +94,7 @@ export class Router {
     this.locate(options.self)
   }
 
-  /** Adds or updates a node. Write measurements to the result's `rtt` and `load`. */
+  /** Adds or updates a node. Write its load to the result. */
   locate(location: Location): Locality {
     this.#assumed.delete(location.peer)
     const known = this.#localities.get(location.peer)
@@ -96,14 +102,36 @@ export class Router {
     const { region, zone, foreign } = location
     const peer = internalize(location.peer)
     const { rtt, load = 0, ephemeral = false } = known ?? {}
-    const locality: Locality = { peer, region, zone, foreign, tier: tierOf(this.#self, location), rtt, load, ephemeral }
+    const [tier, distance] = [tierOf(this.#self, location), distanceBetween(this.#self, location, rtt)]
+    const locality: Locality = { peer, region, zone, foreign, tier, rtt, distance, load, ephemeral }
     this.#localities.set(peer, locality)
     if (known !== undefined) this.#relocate(known, locality)
     return locality
   }
 
+  /** Records the round trip to a known node, in ms. Only a `settled` one counts for its distance. */
+  measured(peer: string, settled: number | undefined, rtt = settled): void {
+    const locality = this.#localities.get(peer)
+    if (locality === undefined) return
+    locality.rtt = rtt
+    const before = locality.distance
+    const distance = distanceBetween(this.#self, locality, settled)
+    if (distance === before || Math.abs((distance ?? 0) - (before ?? 0)) < DISTANCE_STEP * (before ?? 0)) return
+    locality.distance = distance
+    this.#topology.version++
+    this.#topology.isWide = this.#localities.values().some((one) => isNearer(LAN_MS, one.distance ?? 0))
+  }
+
+  /** The nodes of the mesh among which a choice was made since the last call. Their distances matter. */
+  takeCandidates(): Set<string> {
+    const groups = this.#used.splice(0)
+    for (const group of groups) group.isUsed = false
+    const localities = groups.flatMap(({ targets }) => Array.from(targets.values(), ({ locality }) => locality))
+    return new Set(localities.flatMap(({ peer, foreign }) => (foreign ? [] : peer)))
+  }
+
   /**
-   * An unknown node is in the farthest tier until `locate` is called. An unlisted member is chosen only when its node is
+   * An unknown node has no labels until `locate` is called. An unlisted member is chosen only when its node is
    * named. For a known member, only `operations` is updated.
    */
   add(
@@ -120,7 +148,8 @@ export class Router {
       this.#assumed.set(peer, 0)
     }
     let group = this.#groups.get(name)
-    if (group === undefined) this.#groups.set(name, (group = new TargetGroup(name, this.settings, this.#draws)))
+    if (group === undefined)
+      this.#groups.set(name, (group = new TargetGroup(name, this.settings, this.#draws, this.#topology)))
     const targets = this.#assumed.get(peer)
     const known = group.targets.has(peer)
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
@@ -356,17 +385,21 @@ export class Router {
     const group = this.#lookUp(name)
     if (group === undefined) return undefined
     this.#now = now
+    if (!group.isUsed && group.targets.size > 1) {
+      group.isUsed = true
+      this.#used.push(group)
+    }
     const member = choose(group, now, constraints, type === undefined ? undefined : group.flows.of(type))
     member?.target.circuit?.enter(now)
     return member
   }
 
-  /** Explains what `choose` would return. Its only side effect is to advance the random generator. */
+  /** Explains what `choose` would return. It advances the random generator, and has no effect on any member. */
   explain(name: string, now: number, constraints?: RouteConstraints): RoutingExplanation {
     const group = this.#groups.get(name)
     if (group === undefined) return { chosen: undefined, coordinated: undefined, candidates: [] }
     const chosen = choose(group, now, constraints, undefined)
-    return explainChoice(group, chosen, now, this.settings.penalties, constraints?.key !== undefined)
+    return explainChoice(group, chosen, now, constraints?.key !== undefined)
   }
 
   /** The number of calls that wait for a concurrency slot, for each agent that has any. */
@@ -523,7 +556,7 @@ export class Router {
     this.troubled.delete(target)
   }
 
-  /** Moves a node's members to another tier after its region or zone changed. */
+  /** Recreates a node's members after its region or zone changed. */
   #relocate(from: Locality, to: Locality): void {
     for (const group of [...this.#groups.values()]) {
       const target = group.targets.get(from.peer)

@@ -5,8 +5,6 @@ import { THROTTLE_DEFAULTS } from './throttle.ts'
 export type RoutingSettings = typeof ROUTING_DEFAULTS
 
 export const ROUTING_DEFAULTS = {
-  /** The cost in ms added for each tier, roughly that of the extra hop: same node, zone, region, and elsewhere. */
-  penalties: [0, 1, 5, 50] as const,
   /** The round-trip time in ms assumed for each tier until it is measured. */
   assumedRtt: [0, 1, 10, 100] as const,
   /** The assumed time per call in ms, so that calls in flight have a cost even at zero latency. */
@@ -15,7 +13,7 @@ export const ROUTING_DEFAULTS = {
   busyLoad: 0.8,
   /** A member is also busy with this many of this node's calls in flight, about what saturates an event loop. */
   busyInFlight: 256,
-  /** Costs within this fraction count as equal, so round-trip jitter cannot starve a member. */
+  /** Burdens within this fraction count as equal, so a small difference in load cannot starve a member. */
   tolerance: 0.25,
   /** The adaptive concurrency limit. */
   throttle: THROTTLE_DEFAULTS,

@@ -2,7 +2,8 @@
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
-import type { Locality, Tier } from '../../base/core/locality.ts'
+import { LAN_MS, type Locality } from '../../base/core/locality.ts'
+import { bandsOf, type Topology } from './bands.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
 import { type Flow, Flows, TargetFlow } from './flow.ts'
 import type { RandomIntegers } from './random-integers.ts'
@@ -10,6 +11,8 @@ import type { RoutingSettings } from './settings.ts'
 
 /** The placeholder instance of a node found through the directory. That node picks the real one. */
 export const ANY_INSTANCE = '*'
+/** One choice in this many tries the unmeasured members before those on the LAN, because only traffic measures them. */
+const EXPLORE_EVERY = 16
 
 /** A circuit breaker for the timeouts of one caller and type. */
 export interface TimeoutCircuit {
@@ -64,12 +67,12 @@ export interface Member {
 export type Avoided = (member: Member) => boolean
 
 /**
- * Members are kept by locality tier, and `pick` does not allocate.
+ * Members are kept in bands of equal distance, and `pick` does not allocate.
  *
- * Each tier, nearest first, proposes the cheaper of two random members (Mitzenmacher, "The Power of Two Choices in
- * Randomized Load Balancing", 2001). Nearly equal costs are decided by the draw, so equal members share evenly. The
- * search stops at the first member that is not busy, and the lowest cost plus tier penalty wins. A saturated near
- * member can therefore lose to an idle far one. Members with an open circuit are skipped.
+ * Each band, nearest first, proposes the less burdened of two random members (Mitzenmacher, "The Power of Two Choices in
+ * Randomized Load Balancing", 2001). Nearly equal burdens are decided by the draw, so equal members share evenly. The
+ * search stops at the first member that is not busy. A busy near member loses to a farther one that is expected to
+ * answer sooner. Members with an open circuit are skipped.
  */
 export class TargetGroup {
   readonly name: string
@@ -82,12 +85,21 @@ export class TargetGroup {
   #uniform: boolean | undefined
   /** The longest of the members' durations. Undefined after a change. */
   #durations: Map<number, number> | undefined
-  readonly #tiers: readonly [Member[], Member[], Member[], Member[]] = [[], [], [], []]
+  /** It has had a choice to make since the router last asked. */
+  isUsed = false
+  readonly #listed: Member[] = []
+  /** See `Bands`. They hold for this version of the topology, which is -1 after the members have changed. */
+  #bands: readonly (readonly Member[])[] = []
+  #unmeasured = -1
+  #version = -1
+  #choices = 0
+  readonly #topology: Topology
   readonly #settings: RoutingSettings
   readonly #draws: RandomIntegers
   #size = 0
 
-  constructor(name: string, settings: RoutingSettings, draws: RandomIntegers) {
+  constructor(name: string, settings: RoutingSettings, draws: RandomIntegers, topology: Topology) {
+    this.#topology = topology
     this.name = name
     this.#settings = settings
     this.#draws = draws
@@ -129,7 +141,20 @@ export class TargetGroup {
 
   /** Nearest first. */
   *members(): Generator<Member, undefined> {
-    for (const tier of this.#tiers) yield* tier
+    for (const band of this.bands) yield* band
+  }
+
+  /** The listed members by distance, nearest first. */
+  get bands(): readonly (readonly Member[])[] {
+    if (this.#version !== this.#topology.version) this.#regroup()
+    return this.#bands
+  }
+
+  #regroup(): void {
+    const { bands, unmeasured } = bandsOf(this.#listed, this.#topology.isWide)
+    this.#bands = bands
+    this.#unmeasured = unmeasured
+    this.#version = this.#topology.version
   }
 
   member(peer: string, instance: string): Member | undefined {
@@ -171,7 +196,8 @@ export class TargetGroup {
     }
     this.#uniform = undefined
     target.members.push(member)
-    if (listed) this.#tiers[locality.tier].push(member)
+    if (listed) this.#listed.push(member)
+    this.#version = -1
     this.#size++
     return member
   }
@@ -182,7 +208,8 @@ export class TargetGroup {
     const member = target?.members.find((candidate) => candidate.instance === instance)
     if (target === undefined || member === undefined) return undefined
     take(target.members, member)
-    if (member.listed) take(this.#tiers[target.locality.tier], member)
+    if (member.listed) take(this.#listed, member)
+    this.#version = -1
     this.#size--
     this.#uniform = this.#durations = undefined
     if (target.members.length > 0) return undefined
@@ -192,21 +219,31 @@ export class TargetGroup {
 
   /** Picks an available member that is not avoided. With `flow`, it must also be below its concurrency limit. */
   pick(now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
+    const { bands } = this
     let best: Member | undefined
-    let lowest = 0
-    for (let tier: Tier | 4 = 0; tier < 4; tier++) {
-      const member = this.#draw(this.#tiers[tier as Tier], now, flow, avoid)
+    for (let index = 0; index < bands.length; index++) {
+      const explores = index + 1 === this.#unmeasured && ++this.#choices % EXPLORE_EVERY === 0
+      const explored = explores ? this.#draw(bands[index + 1]!, now, flow, avoid) : undefined
+      const member = explored ?? this.#draw(bands[index]!, now, flow, avoid)
       if (member === undefined) continue
-      const free = !this.busy(member)
-      if (free && best === undefined) return member
-      const cost = this.cost(member) + this.#settings.penalties[tier as Tier]
-      if (best === undefined || cost < lowest) {
-        best = member
-        lowest = cost
-      }
-      if (free) break
+      if (best === undefined || this.#isSooner(member, best, now, flow)) best = member
+      if (!this.busy(member)) break
     }
     return best
+  }
+
+  /**
+   * Whether a farther member beats a busy near one. Load and calls in flight say little about the wait, so beyond the LAN
+   * the near member's observed latency decides, if there is one.
+   */
+  #isSooner(far: Member, near: Member, now: number, flow: Flow | undefined): boolean {
+    const latency = flow && near.target.flows[flow.index]?.throttle.latency(now)
+    const roundTrip = this.#roundTrip(far)
+    if (latency !== undefined && roundTrip > this.#roundTrip(near) + LAN_MS) {
+      if (latency <= roundTrip) return false
+      if (!this.busy(far)) return true
+    }
+    return this.cost(far) < this.cost(near)
   }
 
   /** Like `pick`, restricted to one node. */
@@ -215,14 +252,9 @@ export class TargetGroup {
     return target === undefined ? undefined : this.#draw(target.members, now, flow, avoid)
   }
 
-  /** The cheapest available member that is coordinated by the given group. */
+  /** Like `pick`, restricted to the members that are coordinated by the given group. */
   pickCoordinated(coordinated: string, now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
-    let best: Member | undefined
-    for (const member of this.members()) {
-      if (member.coordinated !== coordinated || !callable(member, now, flow, avoid)) continue
-      if (best === undefined || this.cost(member) < this.cost(best)) best = member
-    }
-    return best
+    return this.pick(now, flow, (member) => member.coordinated !== coordinated || avoid?.(member) === true)
   }
 
   /**
@@ -238,26 +270,25 @@ export class TargetGroup {
   #highest(hash: number, rank: number, eligible: ((member: Member) => boolean) | undefined): Member | undefined {
     let best: Member | undefined
     let highest = -1
-    for (const members of this.#tiers) {
-      for (const member of members) {
-        if (rankOf(member) !== rank || eligible?.(member) === false) continue
-        const score = affinity(hash, member.hash)
-        if (score > highest || (score === highest && best !== undefined && precedes(member, best))) {
-          best = member
-          highest = score
-        }
+    for (const member of this.#listed) {
+      if (rankOf(member) !== rank || eligible?.(member) === false) continue
+      const score = affinity(hash, member.hash)
+      if (score > highest || (score === highest && best !== undefined && precedes(member, best))) {
+        best = member
+        highest = score
       }
     }
     return best
   }
 
-  /**
-   * The expected wait in ms: round trip plus service time for each call in flight, scaled by load as in an M/M/1 queue.
-   */
+  /** The expected wait in ms: round trip plus service time, times the member's burden. Its distance is added. */
   cost(member: Member): number {
-    const { rtt, load, tier } = member.target.locality
-    const once = (rtt ?? this.#settings.assumedRtt[tier]) + this.#settings.serviceTime
-    return (once * (1 + member.inFlight)) / (1 - Math.min(Math.max(load, 0), 0.99))
+    const { distance = LAN_MS } = member.target.locality
+    return (this.#roundTrip(member) + this.#settings.serviceTime) * burdenOf(member) + distance
+  }
+
+  #roundTrip({ target: { locality } }: Member): number {
+    return locality.rtt ?? this.#settings.assumedRtt[locality.tier]
   }
 
   busy(member: Member): boolean {
@@ -273,7 +304,7 @@ export class TargetGroup {
     if (size === 1) return first
     const second = members[(index + 1 + this.#draws.below(size - 1)) % size]!
     if (!callable(second, now, flow, avoid)) return first
-    return this.cost(second) * (1 + this.#settings.tolerance) < this.cost(first) ? second : first
+    return burdenOf(second) * (1 + this.#settings.tolerance) < burdenOf(first) ? second : first
   }
 
   /**
@@ -286,6 +317,11 @@ export class TargetGroup {
     for (const member of members) if (callable(member, now, flow, avoid) && k-- === 0) return member
     return undefined
   }
+}
+
+/** The calls that a new one would share the member with, scaled by load as in an M/M/1 queue. */
+function burdenOf({ inFlight, target }: Member): number {
+  return (1 + inFlight) / (1 - Math.min(Math.max(target.locality.load, 0), 0.99))
 }
 
 function callable(member: Member, now: number, flow: Flow | undefined, avoid: Avoided | undefined): boolean {

@@ -27,6 +27,7 @@ export const THROTTLE_DEFAULTS = {
 }
 
 const INITIAL_CAPACITY = 16
+const LATENCY_GAIN = 1 / 8
 
 /**
  * Follows TCP Vegas (Brakmo and Peterson, 1995), as in Netflix's `VegasLimit`. The estimated queue is limit × (1 −
@@ -58,6 +59,8 @@ export class Throttle {
   roundTrip = 0
   #begun: Float64Array = new Float64Array(INITIAL_CAPACITY)
   #first = 0
+  /** The moving average of the latency in ms, or -1 before the first answer. */
+  #latency = -1
   // The current window.
   #since = 0
   #succeeded = 0
@@ -82,6 +85,12 @@ export class Throttle {
 
   get open(): boolean {
     return this.inFlight < this.allowed
+  }
+
+  /** How long calls have taken lately, or the oldest has waited if that is longer, in ms. Undefined before any call. */
+  latency(now: number): number | undefined {
+    const ms = Math.max(this.#latency, this.inFlight === 0 ? -1 : now - this.#begun[this.#first]!)
+    return ms < 0 ? undefined : ms
   }
 
   /**
@@ -112,6 +121,7 @@ export class Throttle {
     else {
       this.#succeeded++
       this.#time += took
+      this.#latency = this.#latency < 0 ? took : this.#latency + LATENCY_GAIN * (took - this.#latency)
     }
     const { samples, window } = this.#settings
     const ended = this.#succeeded + this.#errors

@@ -111,8 +111,9 @@ describe('Router', () => {
 
   it('prefers the less loaded and the closer of two in a tier', () => {
     const { router } = setUp()
-    router.locate({ ...places.far, peer: 'f1' }).rtt = 20
-    router.locate({ ...places.far, peer: 'f2' }).rtt = 80
+    for (const peer of ['f1', 'f2']) router.locate({ ...places.far, peer })
+    router.measured('f1', 20)
+    router.measured('f2', 80)
     router.add('worker', 'f1', 'near')
     router.add('worker', 'f2', 'far')
     assert.deepEqual([...spread(router, 100).keys()], ['near'])

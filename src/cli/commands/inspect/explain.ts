@@ -83,17 +83,22 @@ function text(explanation: Explanation): string {
     const { chosen, reason }: Choice<string> = explanation[name]
     return [name, chosen, reason]
   })
-  const { member, runnersUp, transport, publication, sent } = explanation
+  const { member, distance, runnersUp, transport, publication, sent } = explanation
   for (const other of transport.runnersUp) rows.push(['not taken', other.transport, other.reason])
   if (publication !== undefined) rows.push(...rowsOf(publication))
   else if (member === undefined) rows.push(['member', 'none', ''])
-  else rows.push(['member', member.peer, `instance ${member.instance}`])
-  for (const { peer, reason } of runnersUp) rows.push(['runner-up', peer, reason])
+  else rows.push(['member', member.peer, `instance ${member.instance}${away(distance)}`])
+  for (const other of runnersUp) rows.push(['runner-up', other.peer, other.reason + away(other.distance)])
   if (sent !== undefined) {
     const { id, status, attempts, at } = sent
     rows.unshift(['message', status, `${id}, ${attempts} attempts, sent ${new Date(at).toISOString()}`])
   }
   return table(['', 'CHOSEN', 'REASON'], rows)
+}
+
+/** Nodes of earlier releases give no distance. */
+function away(distance: number | undefined): string {
+  return typeof distance === 'number' ? `, distance ${Math.round(distance)} ms` : ''
 }
 
 function rowsOf({ topic, hosts, readers, runnersUp }: PublicationExplanation): string[][] {

@@ -10,6 +10,7 @@ import {
 } from '../../../../protocols/jobs/reservation.ts'
 import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { LAN_MS, spillDelay } from '../../../base/core/locality.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import { OrderMark } from '../../../routing/core/order-mark.ts'
@@ -221,6 +222,8 @@ class PoolBacklog {
   /** Workers that do not implement reservations. */
   readonly #pushOnly = new WeakSet<Target>()
   #timer: Timer
+  /** Runs until the oldest item may go to a farther worker. */
+  #spill: { timer: Timer; at: number } | undefined
   #scheduled = false
   #membersChanged = true
   #closed = false
@@ -291,6 +294,7 @@ class PoolBacklog {
     if (this.#closed) return
     this.#closed = true
     this.#timer.cancel()
+    this.#spill?.timer.cancel()
     this.#onClose()
     for (const target of this.#reservations.keys()) this.cancelReservation(target)
   }
@@ -300,7 +304,7 @@ class PoolBacklog {
     const { router, clock } = this.#components
     const now = clock.monotonic()
     const all = [...(router.group(this.agent)?.targets.values() ?? [])]
-    return all.filter((target) => admits(target, now, undefined)).sort((a, b) => a.locality.tier - b.locality.tier)
+    return all.filter((target) => admits(target, now, undefined)).sort((a, b) => distanceOf(a) - distanceOf(b))
   }
 
   #update(): void {
@@ -311,8 +315,8 @@ class PoolBacklog {
     let budget = this.#backlog.length + SPARE_RESERVATIONS
     for (const target of targets) {
       if (this.#isOutranked(target)) continue
-      if (this.#isPushOnly(target)) this.#push(target, targets)
-      else if (budget > 0 && this.#reserve(target)) budget--
+      if (!this.#isPushOnly(target)) budget -= Number(budget > 0 && this.#reserve(target, targets))
+      else if (!this.#staysNearer(target, targets, 0)) this.#push(target, targets)
     }
     if (this.#backlog.first() === undefined) this.#close()
   }
@@ -408,10 +412,34 @@ class PoolBacklog {
     this.#send(target, limit - inFlight(target))
   }
 
-  #reserve(target: Target): boolean {
+  /**
+   * Whether the worker's oldest item should still wait for a nearer worker in `lead` ms from now. If so, this schedules
+   * an update for the end of that wait.
+   */
+  #staysNearer(target: Target, targets: readonly Target[], lead: number): boolean {
+    const delayFor = (near: Target): number => spillDelay(Math.max(LAN_MS, distanceOf(near)), distanceOf(target))
+    if (targets.length === 0 || delayFor(targets[0]!) === 0) return false
+    const oldest = this.#backlog.find((entry) => this.#mayTake(target, entry))
+    const near = oldest && targets.find((other) => !this.#refusals.has(other) && this.#mayTake(other, oldest))
+    if (oldest === undefined || near === undefined) return false
+    const { clock } = this.#components
+    const at = oldest.item.since + delayFor(near) - lead
+    if (at <= clock.monotonic()) return false
+    if (this.#spill !== undefined && this.#spill.at <= at) return true
+    this.#spill?.timer.cancel()
+    const timer = clock.after(Math.ceil(at - clock.monotonic()), () => {
+      this.#spill = undefined
+      this.schedule()
+    })
+    this.#spill = { timer, at }
+    return true
+  }
+
+  #reserve(target: Target, targets: readonly Target[]): boolean {
     if (this.#reservations.has(target) || this.#refusals.has(target) || this.#mark(target).returning) return false
     const oldest = this.#backlog.find((entry) => this.#mayTake(target, entry))
-    if (oldest === undefined) return false
+    // The offer takes a round trip, during which the item waits anyway.
+    if (oldest === undefined || this.#staysNearer(target, targets, target.locality.rtt ?? 0)) return false
     void this.#awaitOffer(target, oldest.item)
     return true
   }
@@ -432,7 +460,8 @@ class PoolBacklog {
       this.#reservations.delete(target)
       const throttle = this.#throttle(target)
       const { inFlight } = throttle
-      const used = this.#isOutranked(target) ? 0 : this.#send(target, slots)
+      const isDeclined = this.#isOutranked(target) || this.#staysNearer(target, this.#targets(), 0)
+      const used = isDeclined ? 0 : this.#send(target, slots)
       throttle.allow(inFlight + used)
       if (used < slots) call.cancel(UNUSED)
     } catch (error) {
@@ -472,6 +501,11 @@ class PoolBacklog {
     }
     return movable
   }
+}
+
+/** An unmeasured worker may be near. */
+function distanceOf({ locality }: Target): number {
+  return locality.distance ?? LAN_MS
 }
 
 function memberFor(target: Target, constraints: RouteConstraints | undefined): Member | undefined {

@@ -22,6 +22,8 @@ export interface WorkItem {
   heldUntil?: number
   /** Undefined until an attempt ends without success. */
   charges: Charges | undefined
+  /** When it entered the group. */
+  readonly since: number
   /** When it was last assigned, and when a loop last threw on it. */
   assignedAt: number
   failedAt: number
@@ -65,6 +67,10 @@ export class QueueBacklog {
     }
     item.ticket = ticket
     this.bytes += item.bytes.length
+  }
+
+  first(lane: string): WorkItem | undefined {
+    return this.#lanes.get(lane)?.peek()?.item
   }
 
   /** Removes the first work item of a lane, or the first of all work items. */

@@ -3,6 +3,7 @@
 import type { RetryAdvice } from '../../../../protocols/errors.ts'
 import { MAX_BATCH_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
+import { LAN_MS, spillDelay } from '../../../base/core/locality.ts'
 import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
 import { matches } from '../../../base/core/topic-pattern.ts'
 import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
@@ -29,6 +30,8 @@ export interface QueueGroupPorts {
   send(peer: string, assignment: Omit<QueueAssignment, 'session'>): void
   /** Whether the link to the peer has room for an assignment. */
   writable(peer: string): boolean
+  /** See `Distances`. Without it, all members are equally near. */
+  distance?(peer: string): number | undefined
   /** Whether the link to the peer is still delivering an assignment. */
   isTransferring?(peer: string): boolean
   /** The size limit of an assignment with several messages. Default `MAX_BATCH_BYTES`. */
@@ -98,6 +101,7 @@ interface Vacancy {
 /** How often a member is asked what it holds. This frame is unrelated to the probes of a failing pool. */
 const QUERY_INTERVAL_MS = 5_000
 const NEVER = Number.POSITIVE_INFINITY
+const NO_MEMBERS: ReadonlySet<never> = new Set()
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
@@ -115,6 +119,8 @@ export function memberKey(peer: string, member: number): string {
  * Work dispatcher for one queue group at one publisher. Work items stay in the backlog until a member has credit, and a
  * member grants credit only while one of its loops is idle. The failure policy judges every attempt that does not
  * succeed.
+ *
+ * The nearest members are served first. A farther one gets work items that have waited for as long as its detour takes.
  *
  * The members with one pattern are a pool, which an `OutlierDetector` judges. An ejected member gets no new work items,
  * and the members of a failing pool get only probes.
@@ -283,7 +289,7 @@ export class QueueGroup implements Consumer {
 
   /** `charges` are those that an earlier dispatcher has counted. */
   push(topic: string, bytes: Uint8Array, now: number, settled?: WorkItem['settled'], charges?: Charges): void {
-    const item = this.#item(topic, bytes, settled, charges)
+    const item = this.#item(topic, bytes, now, settled, charges)
     if (this.waiting === 0) this.#progressAt = now
     this.latestTopic = topic
     // A replay must not displace other work items. The number of dead letters bounds the excess.
@@ -317,7 +323,7 @@ export class QueueGroup implements Consumer {
   /** A present member reports its own gap if it falls behind the log. */
   #evictUnread(now: number): void {
     for (const { member, topic, bytes } of this.#unread.evict(now))
-      if (this.#members.get(member)?.isAbsent) this.#ports.dropped(this.#item(topic, bytes), 'backlog-full')
+      if (this.#members.get(member)?.isAbsent) this.#ports.dropped(this.#item(topic, bytes, now), 'backlog-full')
   }
 
   /** The member may have read them, because its acknowledgements can be lost. */
@@ -325,7 +331,7 @@ export class QueueGroup implements Consumer {
     for (const copy of copies) {
       this.#unread.delete(copy)
       if (delivery === 'at-least-once') this.push(copy.topic, copy.bytes, now)
-      else this.#ports.dropped(this.#item(copy.topic, copy.bytes), 'member-lost')
+      else this.#ports.dropped(this.#item(copy.topic, copy.bytes, now), 'member-lost')
     }
   }
 
@@ -340,10 +346,10 @@ export class QueueGroup implements Consumer {
   inherit({ publisher, topic, bytes, redeliveries }: Required<AssignedMessage>, now: number): void {
     if (this.waiting === 0) this.#progressAt = now
     this.latestTopic = topic
-    this.#enqueue({ ...this.#item(topic, bytes), publisher, redeliveries }, 'back', now)
+    this.#enqueue({ ...this.#item(topic, bytes, now), publisher, redeliveries }, 'back', now)
   }
 
-  #item(topic: string, bytes: Uint8Array, settled?: WorkItem['settled'], charges?: Charges): WorkItem {
+  #item(topic: string, bytes: Uint8Array, since: number, settled?: WorkItem['settled'], charges?: Charges): WorkItem {
     return {
       serial: this.#ports.serial(),
       topic,
@@ -352,6 +358,7 @@ export class QueueGroup implements Consumer {
       redeliveries: charges === undefined ? 0 : Math.max(1, charges.retries + charges.crashes),
       declined: undefined,
       charges,
+      since,
       assignedAt: 0,
       failedAt: 0,
       dueAt: 0,
@@ -600,9 +607,12 @@ export class QueueGroup implements Consumer {
     if (now >= this.#reviewAt) this.#review(now)
     const members = this.#eligible(avoid)
     if (this.waiting > 0 && this.isProbing(now)) this.#probePools(members, now)
-    const share = Math.ceil(this.waiting / members.length)
+    const distant = this.#distant(members, now)
+    const share = Math.ceil(this.waiting / (members.length - distant.size))
     for (const member of members) {
-      const limit = member.judge.isFailing(now) ? 0 : Math.min(member.credit, share)
+      // Its own lane has the work items that other members have failed or declined.
+      const allowed = distant.has(member) ? Math.min(share, this.#backlog.lengthOf(member.key)) : share
+      const limit = member.judge.isFailing(now) ? 0 : Math.min(member.credit, allowed)
       const messages = limit > 0 && this.#mayTake(member) ? this.#take(member, limit, true, now) : []
       if (messages.length > 0) this.#send(member, 'work', messages, now)
       else if (member.pulled) this.#send(member, 'empty', [], now)
@@ -614,6 +624,45 @@ export class QueueGroup implements Consumer {
       if (!isTravelling && (member.inFlight.size > 0 || this.#waitingFor(member) > 0))
         this.#send(member, 'probe', [], now)
     }
+  }
+
+  /**
+   * Returns the members that must leave new work items to nearer ones for now, and sorts `members` so that the nearest
+   * come first. Equally near members keep their turns.
+   */
+  #distant(members: MemberState[], now: number): ReadonlySet<MemberState> {
+    if (this.waiting === 0 || members.length < 2) return NO_MEMBERS
+    const distances = members.map(({ peer }) => this.#ports.distance?.(peer) ?? LAN_MS)
+    // A member on this node shares with its neighbours, because it competes with the dispatcher for the CPU.
+    const floor = Math.min(LAN_MS, ...distances.filter((distance) => distance > 0))
+    if (distances.every((distance) => spillDelay(floor, distance) === 0)) return NO_MEMBERS
+    const ranked = members
+      .map((member, index) => ({ member, distance: Math.max(floor, distances[index]!) }))
+      .sort((a, b) => a.distance - b.distance)
+    const able = ranked.filter(({ member }) => this.#isAble(member, now))
+    // A backlog that is half full would soon block its publishers, or drop work items.
+    const isFilling = 2 * this.waiting >= this.#limits.messages || 2 * this.#backlog.bytes >= this.#limits.bytes
+    const delays = new Map<MemberState, number>()
+    const distant = new Set<MemberState>()
+    let wait = NEVER
+    for (const { member, distance } of ranked) {
+      const oldest = this.#backlog.first(member.pattern)
+      const near = oldest && able.find((other) => matches(other.member.pattern, oldest.topic))
+      const delay = near === undefined ? 0 : spillDelay(near.distance, distance)
+      delays.set(member, delay)
+      const left = delay === 0 || isFilling ? 0 : oldest!.since + delay - now
+      if (left <= 0) continue
+      distant.add(member)
+      if (member.credit > 0) wait = Math.min(wait, left)
+    }
+    if (wait < NEVER) this.#ports.dispatchAfter(Math.ceil(wait))
+    members.sort((a, b) => delays.get(a)! - delays.get(b)!)
+    return distant
+  }
+
+  /** Whether it is worth waiting for the member. */
+  #isAble(member: MemberState, now: number): boolean {
+    return member.state === 'active' && !member.judge.isFailing(now) && !this.#isEjected(member, now)
   }
 
   /** A probe comes from its member's own lanes, so it follows the rules for retries. */
@@ -698,7 +747,7 @@ export class QueueGroup implements Consumer {
     for (const item of this.#release()) this.#ports.dropped(item, item.redeliveries > 0 ? 'closed' : 'filtered')
     for (const { key, inFlight, isHandoverSent, removeAt } of this.#members.values()) {
       for (const { topic, bytes } of removeAt === undefined ? [] : this.#unread.of(key))
-        this.#ports.dropped(this.#item(topic, bytes), 'closed')
+        this.#ports.dropped(this.#item(topic, bytes, 0), 'closed')
       for (const item of inFlight.values()) {
         if (removeAt !== undefined && !isHandoverSent) this.#ports.dropped(item, 'closed')
         else item.settled?.('closed')

@@ -83,6 +83,7 @@ export class SharedQueue {
   #activeAt: number
   #commitAt = 0
   #readAt = 0
+  #wakeAt = 0
   #wakeUp: Timer | undefined
   #filling = false
   #scheduled = false
@@ -105,13 +106,20 @@ export class SharedQueue {
       serial: () => ++this.#serial,
       send: (peer, assignment) => this.#send(memberKey(peer, assignment.member), assignment),
       writable: () => this.#replies.room !== 'none',
+      distance: (peer) => term.distance(peer),
       isolated: () => false,
       dropped: (item, reason) => this.#dropped(item, reason),
       gaveUp: (item, code) => (code === 'ERR_NO_RESPONDERS' ? this.#declined(item) : this.#gaveUp(item, code)),
       charged: (item) => this.#charged(item),
       dispatchAfter: (delay) => {
+        const now = term.clock.monotonic()
+        if (now < this.#wakeAt && this.#wakeAt <= now + delay) return
+        this.#wakeAt = now + delay
         this.#wakeUp?.cancel()
-        this.#wakeUp = term.clock.after(delay, () => this.#schedule())
+        this.#wakeUp = term.clock.after(delay, () => {
+          this.#wakeAt = 0
+          this.#schedule()
+        })
       },
       stalled: (reason, messages) => {
         if (reason === 'no-progress' || reason === 'failing') term.emit(waitingEvent(queue, reason, messages))

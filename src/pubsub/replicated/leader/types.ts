@@ -28,6 +28,8 @@ export interface LeaderComponents {
     readonly queue: QueueGroupLimits
     readonly retention: TopicRetention
   }
+  /** See `Distances`. */
+  distance(peer: string): number | undefined
   /** Whether the membership view knows that the peer is not running. */
   isGone(peer: string): boolean
   /** Whether the peer belongs to the control plane. */
