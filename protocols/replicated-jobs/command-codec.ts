@@ -5,8 +5,8 @@ import { parse, type Table } from '../envelope/control/fields.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
-import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
-import { readCode, readDataOf, writeValue } from './fields.ts'
+import { COMMAND_VERSION } from './constants.ts'
+import { Repeating, readCode, readDataOf, readText, writeValue } from './fields.ts'
 import { HOLD_SELECTOR, LIMIT } from './limits.ts'
 import {
   type Command,
@@ -41,6 +41,7 @@ export function encodeCommand(
   if (limits.progressBytes !== undefined) out.number(limits.progressBytes)
   if (versionOf(limits) > 2) out.number(Number(limits.hasRules === true))
   let last: Update | undefined
+  let packed = EMPTY
   for (const section of sections) {
     if (section.kind === 'batch') {
       if (section.tick === undefined) out.number(Tag.batch)
@@ -56,19 +57,23 @@ export function encodeCommand(
     else {
       if (section.agent !== last?.agent || section.worker !== last.worker)
         out.number(Tag.address).text(section.agent).text(section.worker)
-      writeUpdate(out, (last = section))
+      const map = mapOf(section)
+      if (map !== (last && mapOf(last))) packed = map === undefined ? EMPTY : pack({ ...map })
+      writeUpdate(out, (last = section), packed)
     }
   }
   return out.view()
 }
 
-function writeUpdate(out: ByteWriter, update: Update): void {
+function mapOf(update: Update): object | undefined {
+  return 'setbacks' in update ? update.setbacks : 'facts' in update ? update.facts : undefined
+}
+
+function writeUpdate(out: ByteWriter, update: Update, map: Uint8Array): void {
   const { kind, id, sequence, attempt } = update
-  const map = 'setbacks' in update ? update.setbacks : 'facts' in update ? update.facts : undefined
   out.number((update.isAlias ? UpdateTag.byAlias : UpdateTag.byId) + UPDATE_KINDS.indexOf(kind)).text(id)
   out.number(sequence).number(attempt).number(amountOf(update))
-  out.bytes(map === undefined ? EMPTY : pack({ ...map }))
-  writeValue(out, update)
+  writeValue(out.bytes(map), update)
 }
 
 function amountOf(update: Update): number {
@@ -139,7 +144,8 @@ export function decodeCommand(bytes: Uint8Array): Command {
     ...(version > 2 && input.number(1) === 1 && { hasRules: true })
   }
   const items: Command['items'][number][] = []
-  const text = (): string => input.text(MAX_TEXT_BYTES)
+  const text = (): string => readText(input)
+  const repeating = { id: new Repeating(readText), facts: new Repeating(readSetbacks) }
   let agent = ''
   let worker = ''
   while (!input.done) {
@@ -160,22 +166,33 @@ export function decodeCommand(bytes: Uint8Array): Command {
     else if (tag === Tag.limit) items.push({ kind: 'limit', limit: parse(LIMIT, readMap(input), 'limit') })
     else if (tag === Tag.lift) items.push({ kind: 'lift', selector: parse(HOLD_SELECTOR, readMap(input), 'selector') })
     else if (tag === Tag.reach) items.push({ kind: 'reach', flow: text(), reach: input.number() })
-    else items.push(readUpdate(input, tag, agent, worker))
+    else items.push(readUpdate(input, tag, agent, worker, repeating))
   }
   return { time, limits, items }
 }
 
-function readUpdate(input: ByteReader, tag: number, agent: string, worker: string): Update {
+function readUpdate(
+  input: ByteReader,
+  tag: number,
+  agent: string,
+  worker: string,
+  repeating: { id: Repeating<string>; facts: Repeating<ReturnType<typeof readSetbacks>> }
+): Update {
   const kind = UPDATE_KINDS[tag - (tag < UpdateTag.byAlias ? UpdateTag.byId : UpdateTag.byAlias)]
   if (kind === undefined) throw malformed('a section')
-  const id = input.text(MAX_TEXT_BYTES)
+  const id = repeating.id.read(input)
   const sequence = input.number()
   const attempt = input.number()
   const amount = input.number()
-  const setbacks = readMap(input)
+  const setbacks = kind === 'progress' ? repeating.facts.read(input) : readSetbacks(input)
   const code = readCode(input)
   const data = readDataOf(input, code)
+  return updateOf({ kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data })
+}
+
+function readSetbacks(input: ByteReader): Record<string, unknown> | undefined {
+  const setbacks = readMap(input)
   // All setbacks are optional and most are absent, so it is faster to visit the members than the table.
   for (const name in setbacks) SETBACK_FIELDS.get(name)?.decode(setbacks[name])
-  return updateOf({ kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data })
+  return setbacks
 }

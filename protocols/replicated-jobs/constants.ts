@@ -33,10 +33,16 @@ export const WAIT_CALLS: readonly string[] = ['notify', 'select', 'extend', 'lim
 
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
+/** The steps and parts in one report. Only a leader that takes large reports takes more than `MAX_ITEMS`. */
+export const MAX_REPORTED_PARTS = 16_384
 /** The combinations of agent, type and priority that may have jobs at one time. */
 export const MAX_FLOWS = 10_000
 /** The jobs in one `wait` call. */
 export const MAX_WAITS = 256
+/** The jobs that a client puts in one `follow` call. */
+export const MAX_FOLLOWED = 64
+/** The size of the parts that its reply has for one job. A `poll` fetches more, so that it delays no other job. */
+export const FOLLOWED_BYTES = 4_096
 /** How long the leader holds a poll that has no news. */
 export const POLL_MS = 5_000
 /** How long it holds a first `poll` with `mayHold`. */

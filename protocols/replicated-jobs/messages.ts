@@ -34,6 +34,7 @@ import {
   STEP_USAGE,
   type Terms
 } from './limits.ts'
+import { STEP_PARTS } from './step-parts.ts'
 
 export type {
   Amounts,
@@ -519,7 +520,7 @@ export const STEP_DETAILS = b.struct({
   /** A digest of a child's agent, type and data. */
   digest: b.bytes(32),
   /** The progress that the step produced, including that of its nested steps. */
-  parts: b.list(b.struct({ step: text, value: VALUE })),
+  parts: STEP_PARTS,
   /** The error fails the job without a retry if the handler lets it through. */
   isFinal: b.flag,
   /** When the child failed, by the leader's clock. */
@@ -911,6 +912,8 @@ export const OPERATIONS = {
   },
   /** The body has the `Wait`s. The call ends the peer's previous one with the same `group`. */
   wait: { group: f.count },
+  /** Like `wait`, but the reply has the new parts. `noAdmin` applies to the jobs without a `caller`. */
+  follow: ACTOR,
   /** `turnsOf` lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
   list: { ...ACTOR, agent: optionalText, state, before, turnsOf: optionalText },
   scan: { ...ACTOR, ...SCAN },
@@ -989,6 +992,11 @@ export interface PollReply {
   readonly last: number
   /** How many of the job's oldest parts were dropped. Earlier releases leave it out. */
   readonly dropped?: number | undefined
+}
+
+/** A job of a `follow` call that has news. Its parts are consecutive. Without any, the client has to poll. */
+export interface JobNews extends Pick<PollReply, 'parts'> {
+  readonly position: number
 }
 
 export interface ListReply {

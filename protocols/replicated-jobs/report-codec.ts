@@ -7,8 +7,8 @@ import { pack } from '../envelope/messagepack/messagepack.ts'
 import { MAX_RETRY_AFTER } from '../jobs/constants.ts'
 import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
-import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
-import { readValue, writeValue } from './fields.ts'
+import { MAX_ITEMS, MAX_REPORTED_PARTS, MAX_TEXT_BYTES } from './constants.ts'
+import { Repeating, readText, readValue, writeValue } from './fields.ts'
 import { AWAITED, type Part, type ReportedSteps, type RunOutcome, type RunReport, type Value } from './messages.ts'
 import { decodeStep } from './step-codec.ts'
 
@@ -62,7 +62,7 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
   const input = new ByteReader(bytes)
   const runs: (RunReport & { steps?: RunReport['steps'] })[] = []
   let agent = ''
-  let partsLeft = MAX_ITEMS
+  let partsLeft = MAX_REPORTED_PARTS
   for (let count = input.number(MAX_ITEMS); count > 0; count--) {
     agent = input.text(MAX_TEXT_BYTES, agent === '' ? 1 : 0) || agent
     const id = input.text(MAX_ID_BYTES, 1)
@@ -72,7 +72,7 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
     const firstPart = input.number(2 ** 32)
     const length = input.number(partsLeft)
     partsLeft -= length
-    const parts = length === 0 ? NO_PARTS : Array.from({ length }, () => readValue(input))
+    const parts = length === 0 ? NO_PARTS : readValues(input, length)
     runs.push({
       agent,
       id,
@@ -84,6 +84,7 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
       outcome: phase === 'ended' ? readOutcome(input) : undefined
     })
   }
+  const labels = new Repeating(readText)
   for (let position = -1; !input.done; ) {
     position = input.number(runs.length - 1, position + 1)
     const [flags, first, length] = [input.number(63), input.number(2 ** 32), input.number(partsLeft)]
@@ -101,15 +102,21 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
     if (flags & StepFlag.labelsParts)
       Object.assign(run, {
         steps: { ...steps, labelsParts: true },
-        parts: run.parts.map((part) => readLabel(input, part))
+        parts: run.parts.map((part) => readLabel(input, part, labels))
       })
     else run.steps = steps
   }
   return runs
 }
 
-function readLabel(input: ByteReader, part: Value): Part {
-  return { ...part, step: input.text(MAX_TEXT_BYTES) || undefined, repeated: input.number() || undefined }
+function readValues(input: ByteReader, count: number): Value[] {
+  const values: Value[] = []
+  while (values.length < count) values.push(readValue(input))
+  return values
+}
+
+function readLabel(input: ByteReader, { code, data }: Value, labels: Repeating<string>): Part {
+  return { code, data, step: labels.read(input) || undefined, repeated: input.number() || undefined }
 }
 
 function readOutcome(input: ByteReader): RunOutcome {

@@ -3,11 +3,14 @@
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
 import { EMPTY } from '../paged-groups/fields.ts'
 import { STEP, STEP_DETAILS, type StoredStep } from './messages.ts'
+import { EncodedParts } from './step-parts.ts'
 
 /** The value may be large, so the buffer has its size from the start. */
 export function encodeStep(step: StoredStep): Uint8Array {
   const { key, name, value, details } = step
-  const out = new ByteWriter(key.length + 3 * name.length + value.data.length + (details === undefined ? 24 : 64))
+  const rest =
+    details === undefined ? 24 : 64 + (details.parts instanceof EncodedParts ? details.parts.bytes.length : 0)
+  const out = new ByteWriter(key.length + 3 * name.length + value.data.length + rest)
   STEP.write(out, step)
   if (details !== undefined) STEP_DETAILS.write(out, details)
   return out.view()

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { ByteWriter } from '../../protocols/envelope/bytes/bytes.ts'
 import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts'
 import { writeBatch } from '../../protocols/replicated-jobs/batch-codec.ts'
-import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
+import { decodeNews, encodeWaits, JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
 import { Admission, MAX_FLOWS, MAX_ITEMS, Verdict } from '../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
 import type { Call, Parent, ReportReply } from '../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../protocols/replicated-jobs/report-codec.ts'
 import { RESERVE } from '../../src/base/core/flow/fair-share.ts'
 import { CallChannel } from '../../src/consensus/paged/call-channel.ts'
-import { type Agent, createNode, type Node } from '../../src/index.ts'
+import { type Agent, type Context, createNode, type Node } from '../../src/index.ts'
 import { Templates } from '../../src/messaging/options/templates.ts'
 import { collect, REPLICATED } from '../jobs/kit.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -124,6 +124,19 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     await assert.rejects(call({ op: 'pages', pages: [1, 2, 3] }), FORBIDDEN)
     await assert.rejects(call({ op: 'poll', agent: 'worker', id: 'a', after: 0, seen: 'waiting' }), FORBIDDEN)
     await assert.rejects(call({ op: 'get', agent: 'worker', id: 'a', data: true, caller: 'shop' }), FORBIDDEN)
+  })
+
+  it("gives a shared call no progress of another owner's job", async () => {
+    const work = (_: unknown, ctx: Context) => new Promise(() => ctx.progress('secret'))
+    await voter.agent('teller', { receive: { work } })
+    const { id } = await shop.send('teller', 1, { ...REPLICATED, timeout })
+    for await (const { kind } of gateway.node.jobs.watch('teller', id)) if (kind === 'progress') break
+    const waits = [undefined, 'shop'].map((caller) => ({ agent: 'teller', id, after: 0, seen: 'running', caller }))
+    const news = decodeNews((await call({ op: 'follow' }, encodeWaits(waits))) as Uint8Array)
+    assert.deepEqual(
+      news,
+      [0, 1].map((position) => ({ position, parts: [] }))
+    )
   })
 
   it('ignores a request to resynchronize, and news of a notification, from a peer that may not vote', async () => {

@@ -12,9 +12,9 @@ export const REPLICATED = { durable: 'replicated', type: 'work' } as const
  * A mesh with one voter takes about a third of the CPU time. Keep three for failover, for races with a commit, and for
  * some tests of each feature.
  */
-export async function jobsMesh({ voters = 3, workers = 1, limits = {}, seed = 1 } = {}) {
+export async function jobsMesh({ voters = 3, workers = 1, limits = {}, seed = 1, conditions = {} } = {}) {
   const nodes = Array.from({ length: voters + 1 + workers }, () => ({ limits }))
-  const mesh = await createMesh({ nodes, seed, disks: true, controlPlane: { voters: numbers(voters) } })
+  const mesh = await createMesh({ nodes, seed, ...conditions, disks: true, controlPlane: { voters: numbers(voters) } })
   const events: NodeEvent[] = []
   for (const node of mesh.nodes) {
     void (async () => {

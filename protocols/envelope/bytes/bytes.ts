@@ -124,6 +124,19 @@ export class ByteReader {
     }
   }
 
+  /** Moves past the next bytes if they equal those that were read from `from` to `to`, and says whether they do. */
+  skipCopy(from: number, to: number): boolean {
+    const { bytes, position } = this.#cursor
+    for (let at = from; at < to; at++) if (bytes[at] !== bytes[position + at - from]) return false
+    this.#cursor.skip(to - from)
+    return true
+  }
+
+  /** Returns a view of what has been read since this position. */
+  since(from: number): Uint8Array {
+    return this.#cursor.bytes.subarray(from, this.position)
+  }
+
   rest(): Uint8Array {
     return this.raw(this.left)
   }

@@ -12,7 +12,14 @@ import {
   encodeReply
 } from '../../../protocols/paged-groups/codec.ts'
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
-import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
+import {
+  decodeNews,
+  decodeWaits,
+  encodeNews,
+  encodeWaits,
+  JOB_CALLS,
+  splitBatches
+} from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand, updateOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
@@ -284,6 +291,13 @@ export const jobs: readonly Target[] = [
     name: 'job waits',
     read: decodeWaits,
     inputs: [encodeWaits([{ ...address, after: 1, seen: 'running', caller: 'x' }])]
+  }),
+  target({
+    name: 'job news',
+    read: decodeNews,
+    inputs: [
+      encodeNews([{ position: 1, parts: [1, 2].map((sequence) => ({ ...value, sequence, attempt: 1, step: 'a' })) }])
+    ]
   }),
   target({ name: 'job prefix index', read: usePrefixIndex, inputs: [smallPrefixIndex().encode()] }),
   target({ name: 'page checksums', read: decodeChecksums, inputs: [encodeChecksums(new Map([[7, -1]]))] }),

@@ -59,6 +59,7 @@ import { revocations } from './revocations.ts'
 import { lateBroadcasts } from './slow-links/late-broadcasts.ts'
 import { slowLinks } from './slow-links/slow-links.ts'
 import { spending } from './spending/spending.ts'
+import { streamingJobs } from './streaming-jobs.ts'
 import { topicCycles } from './topic-cycles.ts'
 import { topicViews } from './topic-views/topic-views.ts'
 import { totalOrder } from './total-order/total-order.ts'
@@ -96,6 +97,7 @@ const claims: readonly Scenario[] = [
   jobEngine,
   jobOutcomes,
   parkedJobs,
+  streamingJobs,
   flow,
   rateLimits,
   invitations,

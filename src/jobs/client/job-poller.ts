@@ -3,7 +3,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import { encodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { FIRST_POLL_MS, MAX_WAITS, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, PollReply, Wait } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, PollReply, Wait, WireRecord } from '../../../protocols/replicated-jobs/messages.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -11,8 +11,16 @@ import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import { isFinished, SKIP_PROGRESS, seenOf } from '../records.ts'
+import { JobFollower } from './job-follower.ts'
 
 export type PollCall = Extract<Call, { op: 'poll' }>
+
+export interface PollOptions extends WaitOptions {
+  /** Makes the error for a timeout during which the leader has answered. */
+  readonly late?: (() => MeshError) | undefined
+  /** The record of a job whose last reply has had all its new parts. The reply may repeat it, unless the state changes. */
+  readonly streaming?: WireRecord | undefined
+}
 
 /** The polls that the leader holds for this node at a time. */
 const MAX_HELD = 256
@@ -45,6 +53,7 @@ interface Group {
 export class JobPoller {
   readonly #clock: Clock
   readonly #client: LeaderClient<Call>
+  readonly #follower: JobFollower
   readonly #groups: Group[] = []
   readonly #open = new Limiter(MAX_OPEN_GROUPS)
   readonly #polls = new Limiter(MAX_OPEN_POLLS)
@@ -55,10 +64,10 @@ export class JobPoller {
   constructor(clock: Clock, client: LeaderClient<Call>) {
     this.#clock = clock
     this.#client = client
+    this.#follower = new JobFollower(clock, client)
   }
 
-  /** `late` makes the error for a timeout during which the leader has answered. */
-  poll(call: PollCall, { timeout, signal }: WaitOptions, late?: () => MeshError): Promise<PollReply> {
+  poll(call: PollCall, { timeout, signal, late, streaming }: PollOptions): Promise<PollReply> {
     if (call.seen === undefined) return this.#first(call, timeout, signal)
     let isWanted = !signal?.aborted
     let isReachable = true
@@ -67,8 +76,24 @@ export class JobPoller {
     const timedOut = (): MeshError =>
       progress.timeoutError() ?? (isReachable && late ? late() : this.#client.unavailable())
     const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
-    const reply = this.#poll(call, () => isWanted, reached, progress)
+    const wanted = (): boolean => isWanted
+    const poll = (): Promise<PollReply> => this.#poll(call, wanted, reached, progress)
+    const reply = streaming === undefined ? poll() : this.#follow(call, streaming, wanted, poll)
     return withDeadline(reply, this.#clock, bounds, timedOut).finally(() => (isWanted = false))
+  }
+
+  #follow(
+    call: PollCall,
+    record: WireRecord,
+    isWanted: () => boolean,
+    poll: () => Promise<PollReply>
+  ): Promise<PollReply> {
+    const { agent, id, after, seen, caller, noAdmin } = call
+    return new Promise((settle) => {
+      const resolve = (parts: PollReply['parts']): void =>
+        settle(parts.length === 0 ? poll() : { record, parts, last: parts.at(-1)!.sequence })
+      this.#follower.add({ agent, id, after: after!, seen: seen!, caller, noAdmin, isWanted, resolve })
+    })
   }
 
   /** A wait for a result lets the leader hold its first call briefly, so that a quick job needs no second one. */

@@ -3,11 +3,16 @@
 import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { type DecodeLimit, estimateSize } from '../../../protocols/envelope/decoded-size/check.ts'
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
-import { readDataWithin } from '../../../protocols/envelope/header/read-data.ts'
+import { needsCheck, readDataCopy, readDataWithin } from '../../../protocols/envelope/header/read-data.ts'
 import type { Payload, Priority } from '../../../protocols/envelope/message/message.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { type ErrorCode, MeshError, RemoteError } from '../../../protocols/errors.ts'
-import { MAX_NOTIFICATION_BYTES, NEW_CALLS, WAIT_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
+import {
+  FOLLOWED_BYTES,
+  MAX_NOTIFICATION_BYTES,
+  NEW_CALLS,
+  WAIT_CALLS
+} from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE, writeValue } from '../../../protocols/replicated-jobs/fields.ts'
 import type {
   BulkReply,
@@ -70,7 +75,7 @@ import type {
 } from '../types.ts'
 import { encodeValue } from '../values.ts'
 import { checkText, filterOf } from './filter.ts'
-import type { JobPoller, PollCall } from './job-poller.ts'
+import type { JobPoller, PollCall, PollOptions } from './job-poller.ts'
 
 export interface JobsApiComponents {
   readonly access: Pick<JobAccess, 'ownActor'>
@@ -168,10 +173,15 @@ export class JobsApi implements TurnJobs {
       if (!isFinal && seenOf(record) !== reported) yield { kind: 'state', sequence, state, job: this.#recordOf(record) }
       reported = seenOf(record)
       for (const part of parts) {
-        const skipped = skipping(part.sequence - 1 - sequence)
+        const skipped = part.sequence - 1 - sequence
         sequence = part.sequence
         const { attempt, step } = part
-        yield { kind: 'progress', sequence, attempt, ...(step && { step }), progress: this.#decode(part), ...skipped }
+        const progress = this.#decode(part)
+        // Spreads are slow, and this runs for each token.
+        const update: JobUpdate = step
+          ? { kind: 'progress', sequence, attempt, step, progress }
+          : { kind: 'progress', sequence, attempt, progress }
+        yield skipped > 0 ? { ...update, skipped } : update
       }
       if (!isFinal || sequence < last) continue
       yield { kind: 'state', sequence, state, job: this.#recordOf(record), ...skipping(dropped - sequence) }
@@ -198,6 +208,7 @@ export class JobsApi implements TurnJobs {
     const { clock } = this.#components
     const deadline = clock.monotonic() + (timeout ?? Number.POSITIVE_INFINITY)
     let seen: string | undefined
+    let streaming: WireRecord | undefined
     return async (after) => {
       const left = seen === undefined && timeout === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
       const late = (): MeshError =>
@@ -207,10 +218,11 @@ export class JobsApi implements TurnJobs {
       const call: PollCall = { op: 'poll', agent, id, after, seen, pauses: true }
       const reply = await (left === undefined
         ? this.#pollFirst(call, signal)
-        : this.#poll(call, { timeout: left, signal }, late))
+        : this.#poll(call, { timeout: left, signal, late, streaming }))
       if (reply.record === undefined) throw noJob(agent, id)
       job.record = reply.record
       seen = seenOf(reply.record)
+      streaming = isStreaming(reply) ? reply.record : undefined
       return reply as PollReply & { record: WireRecord }
     }
   }
@@ -507,9 +519,8 @@ export class JobsApi implements TurnJobs {
     return NEW_CALLS.includes(call.op) ? reply.catch(needsNewLeader('This call or option')) : reply
   }
 
-  /** `late` makes the error for a timeout during which the leader has answered. */
-  #poll(call: PollCall, options: WaitOptions, late?: () => MeshError): Promise<PollReply> {
-    return this.#components.poller.poll(this.#withActor(call), options, late)
+  #poll(call: PollCall, options: PollOptions): Promise<PollReply> {
+    return this.#components.poller.poll(this.#withActor(call), options)
   }
 
   #withActor<T extends Call>(call: T): T {
@@ -518,7 +529,12 @@ export class JobsApi implements TurnJobs {
   }
 
   #decode(value: Value | undefined): Payload {
-    return value && readDataWithin(new Uint8Array(value.data), value.code, this.#components.decoding)
+    if (value === undefined) return undefined
+    const { code, data } = value
+    const { decoding } = this.#components
+    return needsCheck(data, 0, code, decoding)
+      ? readDataWithin(new Uint8Array(data), code, decoding)
+      : (readDataCopy(data, 0, code) as Payload)
   }
 
   /** Any notifier can write this data. So the values share one limit, and one that cannot be decoded fails no call. */
@@ -574,6 +590,11 @@ function checkType({ agent, id, type }: WireRecord, expected: string | undefined
   if (expected === undefined || expected === type) return
   const message = `Job "${id}" has the type "${type}", not "${expected}". Ask that operation for it.`
   throw new MeshError('ERR_NO_JOB', message, { details: { agent, id } })
+}
+
+/** Whether the next parts are likely to fit in the reply to a `follow` call. */
+function isStreaming({ parts, last }: PollReply): boolean {
+  return parts.at(-1)?.sequence === last && parts.reduce((sum, { data }) => sum + data.length, 0) <= FOLLOWED_BYTES
 }
 
 function skipping(skipped: number): { skipped: number } | undefined {

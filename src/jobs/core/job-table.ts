@@ -447,7 +447,8 @@ export class JobTable {
   }
 
   /** The leader has decided that the update is current. This checks only that it is for this job and state. */
-  #update(update: Update, { time, limits }: Command, page: number, item: number): boolean | number {
+  #update(update: Update, command: Command, page: number, item: number): boolean | number {
+    const { time, limits } = command
     const { rows } = this
     const { kind } = update
     const recent = this.#recent[update.sequence % RECENT_JOBS]!
@@ -470,7 +471,7 @@ export class JobTable {
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
     if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.rivals.started.add(row)
-    if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
+    if (kind === 'progress') return this.#addPart(row, update, page, item, command)
     if (kind === 'step') return this.#addStep(row, update, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
     // The update was decided before the cancellation of an ancestor was applied.
@@ -740,9 +741,17 @@ export class JobTable {
    * A repeated part is ignored. A job drops its oldest parts beyond its limit, and all of them if its worker has skipped
    * some. While its agent has more than its share of all progress, it keeps only its latest part.
    */
-  #addPart(row: number, update: UpdateOf<'progress'>, page: number, item: number, limits: Command['limits']): boolean {
+  #addPart(row: number, update: UpdateOf<'progress'>, page: number, item: number, { limits, items }: Command): boolean {
+    const next = items[item + 1]
+    // The observer hears of a job's consecutive parts once.
+    const isLast =
+      next?.kind !== 'progress' ||
+      next.sequence !== update.sequence ||
+      next.attempt !== update.attempt ||
+      next.position !== update.position + 1
     const { attempt, position, data, id } = update
-    const progress = this.progress.get(row) ?? new Progress()
+    const known = this.progress.get(row)
+    const progress = known ?? new Progress()
     const skipped = position - (attempt === progress.attempt ? progress.next : 0)
     if (skipped < 0) return false
     const before = progress.bytes
@@ -765,8 +774,8 @@ export class JobTable {
     this.retain(page)
     this.rows.bytes[row]! += growth
     this.#charge(row, 0, growth, growth)
-    this.progress.set(row, progress)
-    this.observer?.changed(row)
+    if (known === undefined) this.progress.set(row, progress)
+    if (isLast) this.observer?.changed(row)
     return true
   }
 

@@ -133,6 +133,8 @@ export class Leadership implements TableObserver {
         return queries.poll(peer, call, isWanted)
       case 'wait':
         return queries.wait(peer, call.group, body)
+      case 'follow':
+        return queries.follow(peer, call, body)
       case 'list':
         return queries.scan(isWanted, () => queries.list(peer, { ...call, action: 'list' }))
       case 'scan':

@@ -110,6 +110,7 @@ export class JobProposer extends Proposer<Section> {
   }
 
   add(change: Change): number {
+    if (change.kind === 'progress') return this.addSection(change, 1, change.data.length)
     if (change.kind !== 'succeeded' && change.kind !== 'reach' && change.kind !== 'spent') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
     if (change.kind === 'counted' && change.facts?.usage)

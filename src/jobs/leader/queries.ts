@@ -3,7 +3,7 @@
 import { rootTrace } from '../../../protocols/envelope/message/message-trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
-import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
+import { decodeWaits, encodeNews } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { FIRST_POLL_MS, NEVER, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
@@ -11,13 +11,14 @@ import {
   type AwaitedEvents,
   type CallOf,
   JOB_STATES,
+  type JobNews,
   type ListReply,
   type PollReply,
   type Position,
   type Scan,
   shownAttempt,
-  type UpdateOf,
   type Value,
+  type Wait,
   type WireRecord,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
@@ -38,6 +39,7 @@ import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
 import { isResumed } from './job-send.ts'
 import type { ParkedJobs } from './parked-jobs.ts'
+import { copied, lastPart, partsAfter, readPart, recentParts } from './part-reader.ts'
 import { describeSteps, describeUnread, nameSteps } from './step-reader.ts'
 import { describeUndo, undoOf } from './undo-log.ts'
 
@@ -51,6 +53,7 @@ export interface FailuresReply extends Pick<ListReply, 'before'> {
 /** One job that a held call waits for. */
 interface Check {
   readonly row: number
+  readonly sequence: number | undefined
   hasNews(): boolean
 }
 
@@ -58,8 +61,6 @@ const LIST_RECORDS = 100
 const LIST_NAME_BYTES = 262_144
 const PAGE_GROUPS = 500
 const LISTED_VALUE_BYTES = 4_096
-const POLL_PARTS = 1_024
-const POLL_BYTES = 1_048_576
 /** The calls that may read pages at a time. Each may hold a few in memory. */
 const MAX_READING = 4
 
@@ -176,26 +177,20 @@ export class Queries {
       const record = await this.#find(peer, call, false, after !== undefined && !call.note)
       const current = state.table.find(agent, id)
       if (record === undefined || current === NONE) return { record: undefined, parts: [], last: 0 }
-      const last = this.#lastPart(current)
+      const last = lastPart(state, current)
       const { dropped, bytes } = state.table.progress.get(current) ?? {}
       // The parts of a turn are its outcome, so it is of no use without them.
       if (call.note !== undefined && (bytes === 0 || state.table.rows.hasOnlyId(current)))
         throw new MeshError('ERR_NO_JOB', "The task's output was deleted to make room for newer jobs of its agent.")
-      return { record, last, dropped, parts: after === undefined ? [] : await this.#partsAfter(current, after) }
+      return { record, last, dropped, parts: after === undefined ? [] : await partsAfter(state, current, after) }
     })
   }
 
   /** Resolves with the positions of the jobs that have news. An unknown or forbidden job always has. */
   async wait(peer: string, group: number, body: Uint8Array): Promise<number[]> {
-    const { state, confirm } = this.#components
     const waits = decodeWaits(body)
-    await confirm()
-    const readers = new Map<string | undefined, JobRights>()
-    const checks = waits.map((wait) => {
-      const row = state.table.find(wait.agent, wait.id)
-      if (!readers.has(wait.caller)) readers.set(wait.caller, this.rights(peer, wait, true))
-      return this.#check(row !== NONE && readers.get(wait.caller)!.mayAllow(row) ? row : NONE, wait)
-    })
+    await this.#components.confirm()
+    const checks = this.#checks(waits, this.#readers(peer, {}))
     const key = `${peer} ${group}`
     this.#groups.get(key)?.()
     const { ended, end } = this.#hold(checks)
@@ -205,16 +200,57 @@ export class Queries {
     return checks.flatMap(({ hasNews }, position) => (hasNews() ? position : []))
   }
 
+  /** Like `wait`, but the reply has the parts of each job whose only news they are, if they are at hand. */
+  async follow(peer: string, call: CallOf<'follow'>, body: Uint8Array): Promise<Uint8Array> {
+    const { state, replica, confirm, checkLeading } = this.#components
+    const waits = decodeWaits(body)
+    const isConfirmed = replica.markLog()
+    const checks = this.#checks(waits, this.#readers(peer, call))
+    await this.#hold(checks).ended
+    if (isConfirmed()) checkLeading()
+    else await confirm()
+    // The rules may have changed meanwhile.
+    const rightsOf = this.#readers(peer, call)
+    const news: JobNews[] = []
+    for (const [position, { row, sequence, hasNews }] of checks.entries()) {
+      if (!hasNews()) continue
+      const wait = waits[position]!
+      const rights = rightsOf(wait)
+      const isAllowed = row !== NONE && (rights.allowsAll || (await rights.allows(row)))
+      const isSame = isAllowed && state.table.rows.sequence[row] === sequence && !state.table.isFinished(row)
+      const hasOnlyParts = isSame && seenOf(this.#statusOf(row)) === wait.seen
+      news.push({ position, parts: hasOnlyParts ? recentParts(state, row, wait) : [] })
+    }
+    return encodeNews(news)
+  }
+
+  /** Returns the rights for each job of a call that several callers share. */
+  #readers(peer: string, { noAdmin }: Actor): (wait: Wait) => JobRights {
+    const readers = new Map<string | undefined, JobRights>()
+    return ({ caller }) => {
+      if (!readers.has(caller)) readers.set(caller, this.rights(peer, { caller, noAdmin }, true))
+      return readers.get(caller)!
+    }
+  }
+
+  #checks(waits: readonly Wait[], rightsOf: (wait: Wait) => JobRights): Check[] {
+    return waits.map((wait) => {
+      const row = this.#components.state.table.find(wait.agent, wait.id)
+      return this.#check(row !== NONE && rightsOf(wait).mayAllow(row) ? row : NONE, wait)
+    })
+  }
+
   #check(row: number, { after, seen }: Pick<CallOf<'poll'>, 'after' | 'seen'>, pauses = true): Check {
-    const { table } = this.#components.state
+    const { state } = this.#components
+    const { table } = state
     const sequence = table.rows.sequence[row]
     const hasNews = (): boolean =>
       row === NONE ||
       table.rows.sequence[row] !== sequence ||
       table.isFinished(row) ||
       (after !== undefined &&
-        (this.#lastPart(row) > after || (pauses ? seenOf(this.#statusOf(row)) : this.#stateOf(row)) !== seen))
-    return { row, hasNews }
+        (lastPart(state, row) > after || (pauses ? seenOf(this.#statusOf(row)) : this.#stateOf(row)) !== seen))
+    return { row, sequence, hasNews }
   }
 
   /** Ends at the first news, after `ms`, or with the leadership. */
@@ -383,7 +419,7 @@ export class Queries {
     })
     if (found === undefined || !progress || found.lastPart.length === 0) return found?.record
     const [page, item] = found.lastPart
-    const part = await this.#part(page!, item!).catch(() => undefined)
+    const part = await readPart(state, page!, item!).catch(() => undefined)
     return { ...found.record, progress: part && { code: part.code, data: part.data } }
   }
 
@@ -391,17 +427,6 @@ export class Queries {
   #checkReadable(row: number, { submission, update, lost }: Unreadable, data: boolean, isTurn: boolean): void {
     if (submission !== undefined && (isTurn || (data && lost === undefined))) throw submission
     if (update !== undefined && lost === undefined && this.#components.state.table.isFinished(row)) throw update
-  }
-
-  /** Undefined if the part has been dropped meanwhile, or is lost. */
-  async #part(page: number, item: number): Promise<UpdateOf<'progress'> | undefined> {
-    const { pages, table } = this.#components.state
-    try {
-      return (await pages.read(page)).items[item] as UpdateOf<'progress'>
-    } catch (error) {
-      if (table.pages.has(page) && !pages.lost.has(page)) throw error
-      return undefined
-    }
   }
 
   /** A paused job that only waits does not count as running, because it may wait for a child that is paused too. */
@@ -512,32 +537,6 @@ export class Queries {
       ...(budgets.has(row) && { budget: [...budgets.get(row)!] })
     }
   }
-
-  /** The number of the last part that is not lost. */
-  #lastPart(row: number): number {
-    const { table, pages } = this.#components.state
-    const { dropped = 0, parts = [] } = table.progress.get(row) ?? {}
-    let end = parts.length
-    while (end > 0 && pages.lost.has(parts[end - 3]!)) end -= 3
-    return end === 0 ? 0 : dropped + end / 3
-  }
-
-  async #partsAfter(row: number, after: number): Promise<PollReply['parts']> {
-    const { table, pages } = this.#components.state
-    const { dropped = 0, parts = [] } = table.progress.get(row) ?? {}
-    let first = Math.max(after, dropped)
-    while (pages.lost.has(parts[3 * (first - dropped)]!)) first++
-    const wanted = parts.slice(3 * (first - dropped), 3 * (first - dropped + POLL_PARTS))
-    const found: PollReply['parts'][number][] = []
-    for (let at = 0, bytes = 0; at < wanted.length && bytes < POLL_BYTES; at += 3) {
-      const part = await this.#part(wanted[at]!, wanted[at + 1]!)
-      if (part === undefined) break
-      const { step, shownAttempt: attempt = part.attempt } = part.facts ?? {}
-      found.push({ sequence: first + at / 3 + 1, attempt, step, ...copied(part) })
-      bytes += part.data.length
-    }
-    return found
-  }
 }
 
 /** The calls that a parent's worker makes about a child. */
@@ -560,11 +559,6 @@ function historyOf(
 
 function timeOf(deadline: number): number | undefined {
   return deadline < NEVER ? deadline : undefined
-}
-
-/** A view would keep its page in memory. */
-function copied({ code, data }: Value): Value {
-  return { code, data: new Uint8Array(data) }
 }
 
 function listed(record: WireRecord): WireRecord {

@@ -221,7 +221,7 @@ export class ReportHandler {
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') {
       dispatcher.running(send, portable)
-      if (header.renewals?.includes(position)) return Verdict.keep
+      if (parts.length === 0 && header.renewals?.includes(position)) return Verdict.keep
       dispatcher.gate.place(send, run.steps?.place ?? (run.steps?.isWaiting ? 'released' : 'held'))
     }
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
@@ -230,22 +230,14 @@ export class ReportHandler {
     const stored = state.table.progress.get(send.row)
     // Version 1 cannot record that the worker has dropped parts.
     if (parts.length > 0 && firstPart > (stored?.attempt === attempt ? stored.next : 0)) proposer.upgrade()
-    for (const [i, { code, data, step, repeated }] of parts.entries()) {
-      proposer.add({
-        kind: 'progress',
-        agent,
-        id,
-        sequence,
-        attempt,
-        worker: peer,
-        position: firstPart + i,
-        facts: withShownAttempt(
-          send,
-          (step ?? repeated) === undefined ? undefined : { ...(step && { step }), ...(repeated && { repeated }) }
-        ),
-        code,
-        data
-      })
+    let facts: Facts<'progress'> | undefined
+    for (let i = 0; i < parts.length; i++) {
+      const { code, data, step, repeated } = parts[i]!
+      // Parts that share their facts are encoded faster.
+      if (i === 0 || step !== facts?.step || repeated !== facts?.repeated)
+        facts = withShownAttempt(send, repeated ? { ...(step && { step }), repeated } : step ? { step } : undefined)
+      const position = firstPart + i
+      proposer.add({ kind: 'progress', agent, id, sequence, attempt, worker: peer, position, facts, code, data })
     }
     if (outcome === undefined) return verdict
     if (outcome.ok && stateful !== undefined) dispatcher.keys.succeeded(send.template, peer)

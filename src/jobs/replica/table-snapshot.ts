@@ -69,7 +69,11 @@ export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint
   for (const [row, { dropped, attempt, next, parts }] of table.progress) {
     out.number(positions[row]!).number(dropped).number(attempt).number(next)
     out.number(parts.length / 3)
-    for (const [i, value] of parts.entries()) out.number(i % 3 === 0 ? value - (parts[i - 3] ?? 0) : value)
+    for (let at = 0, page = 0; at < parts.length; page = parts[at]!, at += 3)
+      out
+        .number(parts[at]! - page)
+        .number(parts[at + 1]!)
+        .number(parts[at + 2]!)
   }
   out.number(table.schedules.size)
   for (const schedule of table.schedules.values()) writeSchedule(out, schedule)

@@ -88,6 +88,8 @@ export interface RunHost extends Worker<JobRun> {
   /** See `LoadShedder.lapseSince`. */
   lapseSince(startedAt: number, timeout: number): number | undefined
   mayLeave(run: JobRun): boolean
+  /** The run has parts that are not committed. */
+  progressed(run: JobRun): void
   readonly isStopping: boolean
   /** The leader lets other nodes take over portable runs. */
   readonly keepsPortables: boolean
@@ -187,6 +189,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   #partsOutsideSteps = 0
   #stranded: PromiseWithResolvers<never> | undefined
   #stored: PromiseWithResolvers<void> | undefined
+  /** `#stored` waits for the parts before this one. An outside worker cannot go on without those before `#urgentEnd`. */
+  #storedEnd = 0
+  #urgentEnd = 0
   /** Whether the job has succeeded, once the leader has answered the end of the attempt. */
   #verdict: boolean | PromiseWithResolvers<boolean> | undefined
   /** When the job parked, in monotonic ms. Unset once its handler has acted. */
@@ -337,7 +342,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
 
   /** The leader has committed a report that marks the run as portable, so another gateway can take it over. */
   confirmed(): void {
-    if (this.parts.length > 0) return
+    if (this.parts.length > 0 && this.firstPart < this.#storedEnd) return
     this.#stored?.resolve()
     this.#stored = undefined
   }
@@ -412,7 +417,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
     this.attempt = inbound.attempt
     this.phase = 'queued'
     this.outcome = this.#verdict = this.#blockedMs = this.#writable = undefined
-    this.parts.length = this.firstPart = this.#openBytes = 0
+    this.parts.length = this.firstPart = this.#openBytes = this.#storedEnd = this.#urgentEnd = 0
     inbound.detach()
     inbound.release()
     return true
@@ -524,9 +529,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   makePortable(portable: Portable): PortableRun {
     const ended = this.whenAnswered()
     this.portable = portable
-    const stored = (): Promise<void> => {
+    const stored = (isUrgent = true): Promise<void> => {
       if (this.phase === 'ended') return ended.then(() => {})
-      this.#host.changed(this, true)
+      this.#storedEnd = this.firstPart + this.parts.length
+      if (isUrgent) this.#urgentEnd = this.#storedEnd
+      if (isUrgent || this.parts.length === 0) this.#host.changed(this, true)
       return (this.#stored ??= Promise.withResolvers()).promise
     }
     const setLease = (ms: number): void => {
@@ -611,14 +618,22 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
       const message = `The oldest ${count} parts of progress were dropped before the voters had stored them.`
       this.#host.resultDropped(this, toRemoteShape(new MeshError('ERR_LIMIT', message)))
     }
-    this.#host.changed(this, true)
+    this.#host.progressed(this)
+  }
+
+  /** Whether the handler would be held up if its parts waited for those of other runs. */
+  get awaitsParts(): boolean {
+    return this.#isFull || this.#urgentEnd > this.firstPart
+  }
+
+  get #isFull(): boolean {
+    return this.parts.length >= MAX_OPEN_PARTS || this.#openBytes >= MAX_OPEN_BYTES
   }
 
   /** Undefined if a generator may yield its next part now. */
   whenWritable(): Promise<void> | undefined {
     if (this.isParked) return this.whenResumed()
-    if (this.phase === 'ended' || (this.parts.length < MAX_OPEN_PARTS && this.#openBytes < MAX_OPEN_BYTES))
-      return undefined
+    if (this.phase === 'ended' || !this.#isFull) return undefined
     return (this.#writable ??= Promise.withResolvers()).promise
   }
 

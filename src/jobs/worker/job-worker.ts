@@ -395,8 +395,8 @@ export class JobWorker implements RunHost {
       run.releaseParts(firstPart + parts.length)
       if (portable !== undefined) run.confirmed()
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
-      else if (run.parts.length > 0 || run.steps?.journal.unsaved.length || run.phase === 'ended')
-        this.#reporter.report(run)
+      else if (run.steps?.journal.unsaved.length || run.phase === 'ended') this.#reporter.report(run)
+      else if (run.parts.length > 0) this.progressed(run)
     } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run, verdict !== Verdict.drop)
     else {
       this.forget(run)
@@ -497,6 +497,11 @@ export class JobWorker implements RunHost {
   changed(run: JobRun, urgent: boolean): void {
     if (urgent) this.#reporter.report(run)
     else this.#reporter.reportSoon(run)
+  }
+
+  progressed(run: JobRun): void {
+    if (run.awaitsParts) this.#reporter.report(run)
+    else this.#reporter.reportParts(run)
   }
 
   async readSteps(run: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {

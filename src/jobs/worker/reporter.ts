@@ -1,7 +1,12 @@
 /** Reports a worker's runs to the leader, and passes on its verdicts. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
-import { MAX_AWAITED_LIST, MAX_ITEMS, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import {
+  MAX_AWAITED_LIST,
+  MAX_ITEMS,
+  MAX_REPORTED_PARTS,
+  Verdict
+} from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, ReportHeader, ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -9,6 +14,7 @@ import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
 import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { firstNames, hasManyNames, nameBytes } from '../core/open-waits.ts'
+import { pauseAfter } from '../core/report-pace.ts'
 import type { Corrections } from './corrections.ts'
 import type { ReportedRun } from './job-run.ts'
 
@@ -51,6 +57,7 @@ interface Report<R> {
   delivered?: Promise<void>
   readonly isLarge: boolean
   readonly maxBytes: number
+  readonly maxParts: number
   readonly runs: Map<R, RunReport>
   /** The runs that it lists without their changes. */
   readonly renewals: Set<R>
@@ -74,6 +81,9 @@ export class Reporter<R extends ReportedRun> {
   #due = new Set<R>()
   /** The runs that have just started. */
   #started: R[] = []
+  /** Set during the pause after a report of several streams: the runs whose parts wait for its end. */
+  #gathered: Set<R> | undefined
+  #pauseTimer: Timer | undefined
   /** The runs that the current leader has not heard of. Undefined once it has been told that there are none. */
   #unknown: Set<R> | undefined
   #probing = false
@@ -125,6 +135,23 @@ export class Reporter<R extends ReportedRun> {
   report(run: R): void {
     this.#due.add(run)
     this.schedule()
+  }
+
+  /** For a run whose only change is progress that nothing waits for. */
+  reportParts(run: R): void {
+    if (this.#gathered === undefined) this.report(run)
+    else this.#gathered.add(run)
+  }
+
+  #pause({ runs }: Report<R>): void {
+    let streams = 0
+    for (const { parts } of runs.values()) if (parts.length > 0) streams++
+    if (streams < 2 || this.#gathered !== undefined) return
+    const gathered = (this.#gathered = new Set())
+    this.#pauseTimer = this.#components.clock.after(pauseAfter(streams), () => {
+      this.#gathered = undefined
+      for (const run of gathered) if (run.parts.length > 0) this.report(run)
+    })
   }
 
   reportSoon(run: R): void {
@@ -182,6 +209,7 @@ export class Reporter<R extends ReportedRun> {
     const { client, tooLarge } = this.#components
     const { isLarge, runs, renewals } = report
     let isAnswered = false
+    this.#pause(report)
     try {
       isAnswered = await this.#send(report)
     } catch (error) {
@@ -327,15 +355,17 @@ export class Reporter<R extends ReportedRun> {
     this.#stopped = true
     this.#startTimer?.cancel()
     this.#leaseTimer?.cancel()
+    this.#pauseTimer?.cancel()
   }
 }
 
 function emptyReport<R>(isLarge: boolean, maxBytes: number): Report<R> {
-  return { isLarge, maxBytes, runs: new Map(), renewals: new Set(), bytes: 0, parts: 0 }
+  const maxParts = isLarge ? MAX_REPORTED_PARTS : MAX_ITEMS
+  return { isLarge, maxBytes, maxParts, runs: new Map(), renewals: new Set(), bytes: 0, parts: 0 }
 }
 
-function isFull({ runs, bytes, maxBytes, parts }: Report<unknown>): boolean {
-  return bytes >= maxBytes || parts >= MAX_ITEMS || runs.size >= MAX_ITEMS
+function isFull({ runs, bytes, maxBytes, parts, maxParts }: Report<unknown>): boolean {
+  return bytes >= maxBytes || parts >= maxParts || runs.size >= MAX_ITEMS
 }
 
 /** Such a run has no changes yet. As a renewal, its report does not hold up its first step for a round trip. */
@@ -360,11 +390,11 @@ function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number, ta
   const { unsaved = NO_STEPS, first = 0 } = journal ?? {}
   let { bytes, parts } = report
   let steps = 0
-  for (; steps < unsaved.length && bytes < maxBytes && parts < MAX_ITEMS; steps++, parts++)
+  for (; steps < unsaved.length && bytes < maxBytes && parts < report.maxParts; steps++, parts++)
     bytes += unsaved[steps]!.length
   if (journal !== undefined) journal.reported = Math.max(journal.reported, first + steps)
   let count = 0
-  for (; count < run.parts.length && bytes < maxBytes && parts < MAX_ITEMS; count++, parts++)
+  for (; count < run.parts.length && bytes < maxBytes && parts < report.maxParts; count++, parts++)
     bytes += run.parts[count]!.data.length + (run.parts[count]!.step?.length ?? 0)
   const labelsParts = count > 0 && journal?.keepsDetails === true
   // The outcome follows the last step and part, and never shares a report with a large one.

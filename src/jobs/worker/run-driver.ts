@@ -217,7 +217,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   label(given: Part): Part {
     const call = this.machine.run.calls.get(Step.current)
     if (call === undefined) return given
-    const part = { ...given, step: call.spec.name }
+    const part = { code: given.code, data: given.data, step: call.spec.name }
     this.send({ kind: 'progress', call, part })
     return part
   }

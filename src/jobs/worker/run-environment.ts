@@ -15,6 +15,7 @@ import { failedAtOf } from '../../messaging/step.ts'
 import { isWrongArgument } from '../../messaging/wrong-argument.ts'
 import type { RunEnvironment } from '../core/run/ports.ts'
 import { olderVoter } from '../records.ts'
+import { PartBuffer } from './part-buffer.ts'
 import { decodeStepError } from './step-error.ts'
 import { decodeStepValue, encodeStepValue } from './step-value.ts'
 
@@ -33,6 +34,7 @@ export function runEnvironment(clock: Clock, random: Random, messageBytes: numbe
     noValue: NO_VALUE,
     wallTime: () => clock.now(),
     keyOf,
+    keepParts: () => new PartBuffer(),
     encodeEntry: encodeStep,
     encodeValue: (value, name) => encodeStepValue(value, `value of step "${name}"`, messageBytes),
     decodeValue: decodeStepValue,

@@ -39,8 +39,8 @@ export interface PortableRun {
   mayMove(): boolean
   /** Changes how long the leader waits for another node, in ms. */
   setLease(ms: number): void
-  /** Resolves once the voters have the run's key and parts, or the run has ended. */
-  stored(): Promise<void>
+  /** Resolves once the voters have the run's key and parts, or the run has ended. Only an urgent call hurries a report. */
+  stored(isUrgent?: boolean): Promise<void>
   /** Resolves once this node has nothing more to report, with whether the job has succeeded. */
   readonly ended: Promise<boolean>
 }

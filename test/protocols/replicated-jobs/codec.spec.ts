@@ -57,6 +57,12 @@ const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, chi
 /** Drops the members that are undefined. */
 const defined = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
+/** Also decodes the step's parts. */
+function decodeWhole(bytes: Uint8Array) {
+  const step = decodeStep(bytes)
+  return { ...step, details: { ...step.details, parts: [...step.details!.parts] } }
+}
+
 describe('the codecs of replicated jobs', () => {
   it('write and read a step with and without details', () => {
     assert.deepEqual([...encodeStep(step)], STEP_BYTES)
@@ -65,7 +71,8 @@ describe('the codecs of replicated jobs', () => {
       const detailed = { ...step, details: { ...details, kind } }
       const bytes = [...STEP_BYTES, index, ...DETAIL_BYTES]
       assert.deepEqual([...encodeStep(detailed)], bytes)
-      assert.deepEqual(decodeStep(Uint8Array.from(bytes)), detailed)
+      assert.deepEqual(decodeWhole(Uint8Array.from(bytes)), detailed)
+      assert.deepEqual([...encodeStep(decodeStep(Uint8Array.from(bytes)))], bytes)
     }
   })
 
@@ -222,7 +229,7 @@ describe('the codecs of replicated jobs', () => {
     it('keep the usage of a step exactly, and refuse invalid amounts', () => {
       const usage = { used: amounts, granted: [['tokens', 1e-7]] as const, grantedAt: 2 ** 41, holdMs: 1_500 }
       const stepWith = (more: object) => ({ ...step, details: { ...details, usage: { ...usage, ...more } } })
-      assert.deepEqual(decodeStep(new Uint8Array(encodeStep(stepWith({})))), stepWith({}))
+      assert.deepEqual(decodeWhole(new Uint8Array(encodeStep(stepWith({})))), stepWith({}))
       const small = stepWith({ used: [['t', 1.5]], granted: [], grantedAt: 2, holdMs: 3 })
       assert.deepEqual([...encodeStep(small).subarray(-11)], [1, 1, 1, 116, 3, 49, 46, 53, 0, 2, 3])
       for (const bad of badAmounts)

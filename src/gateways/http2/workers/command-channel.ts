@@ -211,7 +211,7 @@ export class CommandChannel implements HandlerAdapter {
     const mark = { commands: this.#taken, parts: run?.nextPart() ?? 0 }
     this.#isStoring = true
     this.#hasNewParts = false
-    void Promise.resolve(run?.stored()).then(() => {
+    void Promise.resolve(run?.stored(false)).then(() => {
       this.#isStoring = false
       this.#stored = mark
       this.#noteStored()

@@ -1,11 +1,11 @@
 /** The tree of a run's calls, and their states. */
 
 import type { MeshError } from '../../../../protocols/errors.ts'
-import type { StepDetails } from '../../../../protocols/replicated-jobs/messages.ts'
+import type { Value } from '../../../../protocols/replicated-jobs/messages.ts'
 import type { RetryPlan } from '../retry-plan.ts'
 import type { Entry } from './journal.ts'
 import { Order, type Turn } from './order.ts'
-import type { CallSpec, Meter, WaitSpec } from './ports.ts'
+import type { CallSpec, KeptParts, Meter, WaitSpec } from './ports.ts'
 import { ScopeHistory, type Stage } from './scope-history.ts'
 
 /** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
@@ -151,11 +151,11 @@ export class Call {
   ownMs = 0
   ownSince = 0
   meter: Meter | undefined
-  /** Its progress so far and the size of that, or undefined once there is too much to store. */
-  parts: StepDetails['parts'][number][] | undefined = []
+  /** Its progress so far, unless there is none or too much to store, and the size of that. */
+  parts: KeptParts | undefined
   partBytes = 0
   /** For a unit: the parts that its next nested outcome has to store. */
-  looseParts: StepDetails['parts'][number][] | undefined
+  looseParts: { step: string; value: Value }[] | undefined
   /** The number of parts that its function has reported outside nested steps. */
   ownParts = 0
   /** How often its function has failed, and when it is called again in ms since 1970, or 0. */
@@ -253,10 +253,9 @@ export class Call {
   /** Forgets the failed call of its function. Its nested calls have closed. */
   restart(): void {
     this.inner = this.meter = this.conflict = this.result = undefined
-    const discarded = new Set(this.parts)
-    for (let at = this.outer; at !== undefined && discarded.size > 0; at = at.outer)
-      at.parts = at.parts?.filter((part) => !discarded.has(part))
-    this.parts = []
+    for (let at = this.outer; at !== undefined && this.parts !== undefined; at = at.outer)
+      at.parts = at.parts?.without(this.parts)
+    this.parts = undefined
     this.partBytes = this.ownParts = this.ownMs = 0
   }
 }

@@ -129,6 +129,7 @@ export interface RunEnvironment {
   /** In ms since 1970. */
   wallTime(): number
   keyOf(path: string, origin: string): string
+  keepParts(): KeptParts
   encodeEntry(entry: StoredStep): Uint8Array
   /** Throws. */
   encodeValue(value: unknown, name: string): { value: Value; byteTypes: string | undefined }
@@ -143,4 +144,12 @@ export interface RunEnvironment {
   retryDelay(spec: CallSpec, failures: number, error: unknown, wallTime: number): number | undefined
   /** The error of a call that needs a later release on the voters. */
   unsupported(what: string): MeshError
+}
+
+/** The progress of a running step. A part has the same serial number there and in each of its outer steps. */
+export interface KeptParts {
+  add(serial: number, step: string, value: Value): void
+  /** The parts so far. Later ones do not change the result. */
+  readonly parts: StepDetails['parts']
+  without(other: KeptParts): KeptParts
 }

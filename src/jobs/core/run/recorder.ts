@@ -26,6 +26,7 @@ export class Recorder {
   decidedAt = -1
   /** By step, the parts that this attempt has produced on another gateway. */
   earlierParts: Map<string | undefined, Part[]> | undefined
+  #parts = 0
   readonly #run: Run
 
   constructor(run: Run) {
@@ -33,13 +34,14 @@ export class Recorder {
   }
 
   /** Keeps a part of progress for the outcomes of its step and of that step's outer steps. */
-  keepPart(call: Call | undefined, { step = '', code, data }: Part): void {
-    const part = { step, value: { code, data } }
-    if (call?.spec.unit?.isInChunkCallback && step === call.spec.name) (call.looseParts ??= []).push(part)
+  keepPart(call: Call | undefined, value: Part): void {
+    const { step = '' } = value
+    const serial = this.#parts++
+    if (call?.spec.unit?.isInChunkCallback && step === call.spec.name) (call.looseParts ??= []).push({ step, value })
     for (let at = call; at !== undefined; at = at.outer) {
-      at.partBytes += sizeOf(part)
+      at.partBytes += sizeOf(step, value)
       if (at.partBytes > this.#run.env.messageBytes) at.parts = undefined
-      at.parts?.push(part)
+      else (at.parts ??= this.#run.env.keepParts()).add(serial, step, value)
     }
   }
 
@@ -50,7 +52,7 @@ export class Recorder {
     if (parts === undefined) return
     let failed = 0
     for (let at = journal.outcomeOf(call.key); at !== undefined && at.position >= journal.loaded; at = at.previous)
-      failed += at.details.parts.filter(({ step }) => step === call.spec.name).length
+      failed += [...at.details.parts].filter(({ step }) => step === call.spec.name).length
     for (const part of parts.slice(failed)) this.keepPart(call, part)
   }
 
@@ -282,10 +284,10 @@ export class Recorder {
   #partsOf({ spec, parts: own, partBytes: ownBytes, outer }: Call, { data }: Value): StepDetails['parts'] {
     const { journal, env } = this.#run
     const loose = outer?.looseParts?.splice(0)
-    const parts = own && loose ? [...loose, ...own] : own
-    const partBytes = loose?.reduce((sum, part) => sum + sizeOf(part), ownBytes) ?? ownBytes
+    if ((ownBytes === 0 && !loose?.length) || !journal.keepsDetails) return NO_DETAILS.parts
+    const parts = loose ? [...loose, ...(own?.parts ?? [])] : own?.parts
+    const partBytes = loose?.reduce((sum, { step, value }) => sum + sizeOf(step, value), ownBytes) ?? ownBytes
     const bytes = partBytes + data.length
-    if (partBytes === 0 || !journal.keepsDetails) return NO_DETAILS.parts
     if (parts !== undefined && bytes <= env.messageBytes && journal.bytes + bytes <= KEPT_COPY_BYTES) return parts
     const message = `The progress of step "${spec.name}" is too large for a later attempt to repeat it.`
     this.#run.emit({ kind: 'dropped', error: new MeshError('ERR_LIMIT', message) })
@@ -319,7 +321,7 @@ export class Recorder {
   }
 }
 
-function sizeOf({ step, value }: StepDetails['parts'][number]): number {
+function sizeOf(step: string, value: Value): number {
   return value.data.length + step.length + PART_BYTES
 }
 
