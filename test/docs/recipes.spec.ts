@@ -1,4 +1,4 @@
-/** Checks the handlers of docs/recipes.md and the approval of docs/waits.md under failures, with hooks for faults. */
+/** Checks the handlers of docs/recipes.md, docs/waits.md and docs/limits.md under failures, with hooks for faults. */
 
 import assert from 'node:assert/strict'
 import { z } from 'zod'
@@ -197,7 +197,7 @@ describe('the recipes under failures [slow]', () => {
         refusals.push(mesh.now)
         throw Object.assign(new Error('Too many requests.'), { status: 429, retryAfter: 3_000 })
       }
-      const ask = recipeHandler('ask', { model })
+      const ask = recipeHandler('ask', { model }, 'docs/limits.md')
       await worker.agent('assistant', { receive: { ask: [ask, { concurrency: 2 }] } })
     }
     const ids = Array.from({ length: 60 }, (_, i) => `ask-${i}`)
