@@ -32,7 +32,9 @@ export function createSelection({ region, zone, transports }: Config, components
   const distance = (peer: string): Distance => {
     const record = membership.member(peer)?.record
     const labelled = region !== undefined && record?.region !== undefined
-    return distanceOf(record === undefined ? 3 : tierOf(self, record), labelled, membership.rtt(peer))
+    const tier = record === undefined ? 3 : tierOf(self, record)
+    const settled = membership.settledRoundTrip(peer)
+    return distanceOf(tier, labelled, settled ?? membership.rtt(peer), settled !== undefined)
   }
   const own = new Set((['tcp', 'quic'] as const).filter((transport) => transports[transport]))
   return { distance, paths: new PathMonitor({ host, links, clock, own, distance, changed: emit }) }
