@@ -48,7 +48,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'limits/decoded-bytes',
     'upgrade/wire'
   ],
-  routing: ['routing', 'throttle'],
+  routing: ['routing', 'throttle', 'distance'],
   security: [
     'tickets',
     'attacks',

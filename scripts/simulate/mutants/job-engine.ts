@@ -37,8 +37,8 @@ const idleWorkers: readonly Mutant[] = [
     ...ENGINE,
     name: 'a backlog reserves at one worker at a time',
     file: 'src/delivery/sender/pools/pool-backlogs.ts',
-    find: 'else if (budget > 0 && this.#reserve(target))',
-    replace: 'else if (this.#reservations.size === 0 && this.#reserve(target))'
+    find: 'budget > 0 && this.#reserve(target, targets)',
+    replace: 'this.#reservations.size === 0 && this.#reserve(target, targets)'
   },
   {
     ...ENGINE,
