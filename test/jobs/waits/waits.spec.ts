@@ -269,7 +269,9 @@ describe('ctx.waitFor()', () => {
   bothWays('misses no notification that arrives while the job leaves its worker', async ({ replays }) => {
     await using kit = await jobsMesh()
     const work = (_, ctx) => ctx.waitFor('go').then(({ data }) => data)
-    await serve(kit.workers[0]!, work, replays)
+    // The jobs start together, so that their notifications surround the moment at which they park.
+    const handler = replays ? await alwaysReplayed(kit.workers[0]!, work) : work
+    await kit.workers[0]!.agent('worker', { receive: { work: [handler, { concurrency: 60 }] } })
     const results = Array.from({ length: 60 }, async (_, i) => {
       await kit.front.send('worker', null, { ...REPLICATED, id: `j${i}` })
       await kit.mesh.sleep(900 + 4 * i)
