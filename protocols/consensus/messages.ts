@@ -124,7 +124,11 @@ export const VOTER_REPORT = f.map({
   applied: f.count,
   voters: VOTERS,
   /** The previous voters, during a joint change. */
-  outgoing: VOTERS
+  outgoing: VOTERS,
+  /** The voter's round trip to a majority, in ms. Undefined if it does not offer to lead. */
+  distance: f.lenient(f.number(0)),
+  /** The term for which the voter has handed the lead to the caller, because an operator named the caller. */
+  chosenIn: f.lenient(f.count)
 })
 
 export type VoterReport = Readonly<f.Infer<typeof VOTER_REPORT>>

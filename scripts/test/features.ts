@@ -70,6 +70,8 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'control-plane',
     'voters',
     'rolling-update',
+    'leader-placement',
+    'leader-noise',
     'linearizab',
     'total-order',
     'companion',

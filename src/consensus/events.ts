@@ -29,7 +29,10 @@ export type GroupEvent =
   | { kind: 'placement-orphaned'; group: string; agent: string; peer: string }
   /** A handler's read or commit has waited five seconds for the group. It waits on for as long as its run may last. */
   | { kind: 'state-stalled'; group: string }
-  /** Emitted on each member once per term, when it learns the leader. */
-  | { kind: 'consensus-leader'; group: string; term: number; leader: string }
+  /**
+   * Emitted on each member once per term, when it learns the leader. The former leader adds `reason` if it has handed
+   * over because the new one is nearer to a majority.
+   */
+  | { kind: 'consensus-leader'; group: string; term: number; leader: string; reason?: 'distance' }
   /** The voters or learners in this member's log have changed. */
   | { kind: 'consensus-members'; group: string; voters: readonly string[]; learners: readonly string[] }

@@ -11,7 +11,9 @@ export function reportChanges(group: string, replica: Replica, emit: (event: Gro
     const { leader, term, configuration } = replica.status()
     if (leader !== undefined && term !== reportedTerm) {
       reportedTerm = term
-      emit({ kind: 'consensus-leader', group, term, leader })
+      const { handover } = replica
+      const isNearer = handover?.reason === 'distance' && handover.term === term && handover.to === leader
+      emit({ kind: 'consensus-leader', group, term, leader, ...(isNearer && { reason: 'distance' }) })
     }
     const { voters, learners } = configuration
     if (replica.recovery === 'fenced') return

@@ -33,6 +33,7 @@ import { type GroupComponents, KeyValues, OwnMachine } from './group.ts'
 import { reportChanges } from './group-events.ts'
 import { isolateMachine } from './isolate-machine.ts'
 import { KnownMembers } from './known-members.ts'
+import type { VoterDistances } from './leader-placer.ts'
 import { MemberRecords } from './member-records.ts'
 import { DEFAULT_TIMEOUT_MS, type GroupSettings, settingsOf, waitOf } from './options.ts'
 import { OrphanAnnouncer } from './orphan-announcer.ts'
@@ -48,6 +49,7 @@ export interface GroupsComponents
   extends Omit<ControlPlaneComponents, 'replicas' | 'open' | 'failed'>,
     Pick<ReplicaManagerComponents, 'maxFrame' | 'replicaOptions'> {
   readonly links: ControlPlaneComponents['links'] & ConsensusDriverComponents['links']
+  readonly membership: ControlPlaneComponents['membership'] & VoterDistances
   /** Whether the host may be a member of a group. */
   admits(peer: string, group: string): boolean
   refusal: ConsensusDriverComponents['refusal']
@@ -313,6 +315,7 @@ export class ConsensusGroups implements OrderingGroups {
       this.#isConfigured = isConfigured
     }
     this.#open.set(name, group)
+    if (!opening.clientOnly) this.survey.placer.start()
     if (isConfigured && opening.id === CONFIGURED_ID) this.#announce(name, client, replica)
     const reading = this.#listeners.map((listener) => listener(name))
     // A publisher waits for this entry before its first publication.
@@ -396,6 +399,7 @@ export class ConsensusGroups implements OrderingGroups {
   stop(): void {
     this.#fail(stoppedError())
     this.#readers.stop()
+    this.survey.placer.stop()
     this.#controlPlane.stop()
     this.#records?.stop()
     this.#orphans?.stop()

@@ -189,7 +189,8 @@ export interface ConsensusGroup {
   status(): ConsensusStatus
   /**
    * Transfers leadership to `to`, by default the most up-to-date voter. Rejects with `ERR_CONFIG` unless that is
-   * another voter.
+   * another voter. A voter named in `to` keeps the lead even if others are nearer to a majority, until the next
+   * election or until it has become clearly farther than it was.
    */
   transferLeadership(to?: PeerId | string, options?: WaitOptions): Promise<void>
   /** Takes a snapshot and compacts the log on this node or, from a client, on one of the members. */

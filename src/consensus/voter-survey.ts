@@ -15,6 +15,7 @@ import {
   targetOf,
   VacancyGate
 } from './core/control-plane/voter-rule.ts'
+import { LeaderPlacer, type VoterDistances } from './leader-placer.ts'
 import { CallChannel } from './paged/call-channel.ts'
 import type { Replica } from './replica/replica.ts'
 import type { GroupNames } from './replica/replica-manager.ts'
@@ -41,7 +42,7 @@ export interface VoterSurveyComponents {
   readonly self: string
   readonly clock: Clock
   readonly links: Links
-  readonly membership: Membership
+  readonly membership: Membership & VoterDistances
   admits(peer: string, group: string): boolean
   /** The control plane and its companions. */
   controlPlane(): HeldGroup[]
@@ -75,6 +76,7 @@ const LAGS: Readonly<Record<Lag, string>> = {
 export class VoterSurvey {
   /** Set when the node begins to drain. It still votes then, but other voters must not count on it. */
   isStopping = false
+  readonly placer: LeaderPlacer<HeldGroup>
   readonly #components: VoterSurveyComponents
   readonly #channel: CallChannel<ReportCall>
   readonly #gates = new Map<string, CatchUpGate>()
@@ -87,10 +89,12 @@ export class VoterSurvey {
     const serve = async (peer: string, call: ReportCall): Promise<VoterReport> => {
       const group = this.#groups.find(({ wire }) => wire === call.group)
       if (group === undefined || !components.admits(peer, group.rules)) return NO_REPLICA
-      return { ...reportOf(components.self, group), ...(this.isStopping && { state: 'stopping' }) }
+      const offer = this.placer.offer(group, peer)
+      return { ...reportOf(components.self, group), ...offer, ...(this.isStopping && { state: 'stopping' }) }
     }
     const limits = { messageBytes: 0, readTimeout: 10_000 }
     this.#channel = new CallChannel({ ...components, protocol: VOTER_CALLS, limits, serve })
+    this.placer = new LeaderPlacer({ ...components, groups: () => this.#groups, ask: (group) => this.#ask(group) })
   }
 
   get #groups(): HeldGroup[] {

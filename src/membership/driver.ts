@@ -1,6 +1,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { SignedRecord } from '../../protocols/overlay/messages.ts'
 import { pack, unpack } from '../../protocols/overlay/pack.ts'
+import type { Bound } from '../base/core/round-trip.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
 import { DIAL_TIMED_OUT } from '../network/errors.ts'
 import type { BootstrapSource } from './bootstrap.ts'
@@ -118,6 +119,11 @@ export class MembershipDriver implements Membership, Pinning, Distances {
 
   distance(peer: string, follows = true): number | undefined {
     return this.#machine.distance(peer, follows)
+  }
+
+  /** Like `distance`, but a bound from the latest samples on the current connection. */
+  distanceBound(peer: string, bound: Bound): number | undefined {
+    return this.#machine.distance(peer, true, bound)
   }
 
   /** The signed record of a member or of this node, as the directory stores it. */

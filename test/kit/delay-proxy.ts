@@ -7,7 +7,7 @@ const MAX_QUEUE_MS = 500
 /** A local TCP proxy that adds `ms` of delay in each direction, and carries at most `bytesPerSecond` in each. */
 export async function delayProxy(
   port: number,
-  ms: number,
+  ms: number | (() => number),
   bytesPerSecond = Number.POSITIVE_INFINITY
 ): Promise<{ port: number } & Disposable> {
   const sockets = new Set<Socket>()
@@ -29,7 +29,8 @@ export async function delayProxy(
       const now = performance.now()
       busyUntil = Math.max(busyUntil, now) + (1_000 * (bytes?.length ?? 0)) / bytesPerSecond
       if (busyUntil - now >= MAX_QUEUE_MS) from.pause()
-      if (queue.push({ due: busyUntil + ms, bytes }) === 1) setTimeout(deliver, busyUntil + ms - now)
+      const due = busyUntil + (typeof ms === 'number' ? ms : ms())
+      if (queue.push({ due, bytes }) === 1) setTimeout(deliver, due - now)
     }
     from.setNoDelay(true)
     from.on('data', add)

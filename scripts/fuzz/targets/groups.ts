@@ -211,7 +211,10 @@ export const groups: readonly Target[] = [
     name: 'voter report',
     read: (input) => parseVoterReport(unpack(input)),
     write: (report) => pack(report),
-    values: [{ state: 'following', commit: 9, applied: 7, voters: ['a', 'b', 'c'], outgoing: ['a'] }]
+    values: [
+      { state: 'following', commit: 9, applied: 7, voters: ['a', 'b', 'c'], outgoing: ['a'] },
+      { state: 'following', commit: 9, applied: 9, voters: ['a', 'b', 'c'], outgoing: [], distance: 5.5, chosenIn: 3 }
+    ]
   }),
   target({
     name: 'gossip',

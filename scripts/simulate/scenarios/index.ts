@@ -5,6 +5,8 @@ import { atMostOnce } from './at-most-once.ts'
 import { causal } from './causal.ts'
 import { consensus } from './consensus/consensus.ts'
 import { lateDisks } from './consensus/late-disks.ts'
+import { leaderNoise } from './consensus/leader-noise.ts'
+import { leaderPlacement } from './consensus/leader-placement.ts'
 import { consensusRecovery } from './consensus/recovery.ts'
 import { voterDisks } from './consensus/voter-disks.ts'
 import { controlPlane } from './control-plane/control-plane.ts'
@@ -109,6 +111,8 @@ const claims: readonly Scenario[] = [
   consensusRecovery,
   controlPlane,
   rollingUpdate,
+  leaderPlacement,
+  leaderNoise,
   lateDisks,
   voterDisks,
   lostPayloads,

@@ -22,6 +22,8 @@ export type Disturbance = 'none' | 'cpu' | 'backlog'
  */
 const STEP_TO_SPREAD = { none: 1.5, cpu: 6, backlog: Number.POSITIVE_INFINITY } as const
 
+export type Bound = 'lower' | 'upper'
+
 interface Sample {
   readonly ms: number
   readonly at: number
@@ -41,6 +43,20 @@ export class RoundTripFilter {
 
   get samples(): number {
     return this.#samples.length
+  }
+
+  /**
+   * Bounds the round trip by the latest samples, for a decision that must not rest on a lucky or outdated one. `upper` is
+   * their median. `lower` is at least `ms`, and rises before it if they all show a longer path despite their noise.
+   */
+  bound(side: Bound): number | undefined {
+    if (!this.isSettled) return undefined
+    const latest = this.#samples.slice(-STEP_SAMPLES)
+    const sorted = latest.map(({ ms }) => ms).sort((a, b) => a - b)
+    const median = sorted[sorted.length >> 1]!
+    if (side === 'upper') return median
+    const isQueued = latest.some(({ disturbance }) => disturbance === 'backlog')
+    return Math.max(this.ms!, isQueued ? 0 : sorted[0]! - (median - sorted[0]!))
   }
 
   /** The latest sample suggests a longer path, which only further samples can confirm. */

@@ -134,7 +134,7 @@ export class ConsensusServer {
         await replica.reconfigure({ voters: call.voters, learners: call.learners })
         return { index: 0, term: 0, value: NOTHING }
       case 'transfer':
-        await replica.transfer(call.to)
+        await replica.transfer(call.to, call.to === undefined ? 'resigned' : 'chosen')
         return { index: 0, term: 0, value: NOTHING }
       case 'snapshot': {
         const { index, term } = await replica.snapshot()

@@ -15,7 +15,7 @@ import { checkMembers } from './members.ts'
 import { PeerFilter } from './peer-filter.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { Recovery, type RecoveryComponents } from './recovery.ts'
-import type { Committed, Followed, RecoveryStatus, ReplicaStatus } from './types.ts'
+import type { Committed, Followed, HandoverReason, RecoveryStatus, ReplicaStatus } from './types.ts'
 
 export interface ReplicaComponents extends RecoveryComponents {
   /** The maximum command size in bytes. */
@@ -33,6 +33,8 @@ export class Replica {
   readonly group: string
   /** Whether the replica has followed a leader since it was opened. */
   hasFollowed = false
+  /** The latest transfer that this replica began for a stated reason. `term` is the one that the successor would lead. */
+  handover: { readonly to: string; readonly term: number; readonly reason: HandoverReason } | undefined
   readonly #components: ReplicaComponents
   readonly #engine: RaftDriver
   readonly #peerFilter: PeerFilter
@@ -200,12 +202,13 @@ export class Replica {
    * Transfers leadership, by default to the most up-to-date voter. Resolves once this node steps down. Rejects with
    * `ERR_NOT_LEADER`, `ERR_CONFIG` (not another voter) or `ERR_TIMEOUT`.
    */
-  async transfer(to?: string | undefined): Promise<void> {
+  async transfer(to?: string | undefined, reason?: HandoverReason): Promise<void> {
     this.#engine.checkAlive()
     const successor = to ?? bestSuccessor(this.#engine.view)
     if (successor === undefined)
       throw refusalOf(this.#engine.role === 'leader' ? 'invalid' : 'not-leader', this.group, this.#engine.leader)
     this.#engine.ask({ kind: 'transfer', to: successor })
+    this.handover = reason && { to: successor, term: this.#engine.view.term + 1, reason }
     return this.#engine.changes.transfer((this.#components.options.raft.electionTicks ?? ELECTION_TICKS) + 1)
   }
 

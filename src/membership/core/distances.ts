@@ -1,7 +1,7 @@
 /** Measures the distance to peers with the failure detector's pings, and decides how often to sample it. */
 
 import { distanceBetween } from '../../base/core/locality.ts'
-import type { Disturbance } from '../../base/core/round-trip.ts'
+import type { Bound, Disturbance } from '../../base/core/round-trip.ts'
 import { pingInterval } from './liveness.ts'
 import type { Contact } from './view/contact.ts'
 import type { MemberEntry } from './view/member-entry.ts'
@@ -27,9 +27,10 @@ const MEMORY_MS = 600_000
 /** The self-reported load from which a node's CPU may delay every sample. */
 const BUSY_LOAD = 0.5
 
-export function distanceTo(view: MembershipView, peer: string): number | undefined {
+export function distanceTo(view: MembershipView, peer: string, bound?: Bound): number | undefined {
   const other = view.known.get(peer)?.record ?? { peer, region: undefined, zone: undefined }
-  return distanceBetween(view.own.record, other, settledRoundTrip(view, peer))
+  const roundTrip = bound ? view.contacts.get(peer)?.roundTrip.bound(bound) : settledRoundTrip(view, peer)
+  return distanceBetween(view.own.record, other, roundTrip)
 }
 
 /** Until a new connection has a settled estimate, that of the previous one holds. */

@@ -1,5 +1,6 @@
 import type { OverlayMessage, OverlayRecord, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
+import type { Bound } from '../../base/core/round-trip.ts'
 import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
@@ -198,9 +199,9 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return settledRoundTrip(this.#view, peer)
   }
 
-  distance(peer: string, follows = true): number | undefined {
+  distance(peer: string, follows = true, bound?: Bound): number | undefined {
     if (follows) follow(this.#view, peer)
-    return distanceTo(this.#view, peer)
+    return distanceTo(this.#view, peer, bound)
   }
 
   /**

@@ -94,3 +94,20 @@ describe('RoundTripFilter', () => {
     assert.deepEqual([settledAfter(0.4), settledAfter(161, 165, 160), settledAfter(300, 90, 40, 2)], [1, 3, 4])
   })
 })
+
+describe('the bounds of a round trip', () => {
+  const estimates = (samples: readonly number[], disturbance: 'cpu' | 'backlog') => {
+    const filter = new RoundTripFilter()
+    filter.add(1, 0)
+    for (const [i, ms] of samples.entries()) filter.add(ms, 1_000 * (i + 1), disturbance)
+    return [filter.ms, filter.bound('lower'), filter.bound('upper')]
+  }
+  const far = [170, 230, 180, 260, 190, 175, 240, 185]
+
+  it('show a longer path through the noise of a busy CPU', () => assert.deepEqual(estimates(far, 'cpu'), [1, 150, 190]))
+
+  it('take neither jitter nor a queue for a longer path', () => {
+    assert.deepEqual(estimates([30, 90, 140, 60, 80, 120, 45, 100], 'cpu'), [1, 1, 90])
+    assert.deepEqual(estimates(far, 'backlog'), [1, 1, 190])
+  })
+})
