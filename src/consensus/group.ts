@@ -193,10 +193,15 @@ export abstract class Group implements ConsensusGroup {
   async transferLeadership(to?: Parameters<ConsensusGroup['transferLeadership']>[0], options: WaitOptions = {}) {
     const successor = to === undefined ? undefined : peerOf('to', to)
     this.parts.allow('admin')
+    const { replica } = this.parts
+    const former = replica.status().leader
     try {
       await this.parts.client.transfer(successor, waitOf(options, 'transferLeadership'))
     } catch (error) {
       if (!(error instanceof MeshError) || error.code !== 'ERR_CONFIG' || error.details !== undefined) throw error
+      // A member that learns of the successor before the former leader has replied repeats the call there.
+      const { leader } = replica.status()
+      if (former !== undefined && former !== leader && leader !== undefined && leader === successor) return
       throw invalidOption('to', 'a voter other than the leader')
     }
   }
