@@ -112,7 +112,9 @@ export class LeaderPlacement {
     )
     tenure.commit = commit
     tenure.stalls = candidates.length > 0 ? [...tenure.stalls, stall].slice(-STALLS_KEPT) : []
-    tenure.surveyAt = this.isConfirming ? now : now + RESURVEY_MS
+    // On a long path, the first survey times out while its links open.
+    const isIncomplete = reports.values().some(({ state }) => state === 'silent')
+    tenure.surveyAt = this.isConfirming || isIncomplete ? now : now + RESURVEY_MS
     // A busy leader looks far from everyone, and so would its successor. A stall can delay a ping and also its reply.
     const networkDistance = Math.max(tenure.labelled, distance - 2 * median(tenure.stalls))
     const nearer = candidates.filter(({ offered }) => isClearlyNearer(offered, networkDistance))

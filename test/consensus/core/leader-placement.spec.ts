@@ -40,6 +40,11 @@ describe('leader placement', () => {
     assert.deepEqual(attempts(100, interrupted), [])
   })
 
+  it('asks again at once after a voter was silent', () => {
+    const slow = (second: number): Conditions => (second === 0 ? { voters: { b: { state: 'silent' } } } : {})
+    assert.deepEqual(attempts(30, slow), ['b@9'])
+  })
+
   it('asks nobody while the leader is near', () => {
     assert.equal(new LeaderPlacement().measured(0, 1, 5), false)
   })
