@@ -2,6 +2,7 @@ import type { Payload } from '../../protocols/envelope/message/message.ts'
 import { MeshError, RemoteError } from '../../protocols/errors.ts'
 import { PIPELINE_TYPE, pipelineAgent } from '../../protocols/pipeline/constants.ts'
 import { type PipelineStats, parsePipelineStats, parseProcessReply } from '../../protocols/pipeline/messages.ts'
+import { Cancellation } from '../base/cancellation.ts'
 import { checkWait } from '../messaging/options/options.ts'
 import { parentOf } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
@@ -30,10 +31,24 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
     return { type, routing: { pattern: 'pipeline', pipeline: id }, trace: parentOf(trace), signal, timeout }
   }
 
+  /** Cancellations may arrive apart, and each freed slot would start the next item. So the newest item goes first. */
+  const aborts: (() => void)[] = []
+  const abortSoon = (abort: () => void): void => {
+    if (aborts.push(abort) > 1) return
+    queueMicrotask(() => {
+      for (const each of aborts.splice(0).reverse()) each()
+    })
+  }
+
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
-    const { timeout = Number.POSITIVE_INFINITY } = options
+    const { timeout = Number.POSITIVE_INFINITY, signal } = options
+    const request = call(PIPELINE_TYPE.process, { ...options, timeout })
+    const cancellation = new Cancellation()
+    const abort = (): void => abortSoon(() => cancellation.abort(signal?.reason))
+    signal?.addEventListener('abort', abort, { once: true })
     const reply = await port
-      .request(agent, item, call(PIPELINE_TYPE.process, { ...options, timeout }))
+      .request(agent, item, signal?.aborted === false ? { ...request, signal: cancellation } : request)
+      .finally(() => signal?.removeEventListener('abort', abort))
       .catch((error) => {
         throw isLost(error) ? coordinatorLost(id, item, error) : error
       })
