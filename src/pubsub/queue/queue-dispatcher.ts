@@ -81,8 +81,8 @@ export class QueueDispatcher implements WaySender<string> {
   #serial = 0
   #session: number | undefined
   #timer: Timer | undefined
-  /** The groups that have asked for a dispatch before the next tick. */
-  readonly #wakeUps = new Map<string, { timer: Timer; at: number }>()
+  /** The groups that have asked for a dispatch before the next tick, by purpose and name. */
+  readonly #wakeUps = new Map<string, Timer>()
   #handoverAt: number | undefined
   #stopped = false
 
@@ -329,7 +329,7 @@ export class QueueDispatcher implements WaySender<string> {
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
-    for (const { timer } of this.#wakeUps.values()) timer.cancel()
+    for (const timer of this.#wakeUps.values()) timer.cancel()
     for (const group of this.#groups.values()) group.close()
     this.#reportDrops()
     this.#losses.flush(this.#c.clock.monotonic(), this.#c.outbound.peers)
@@ -373,7 +373,7 @@ export class QueueDispatcher implements WaySender<string> {
       takesOrphans: (...orphan) => this.orphans.isTakenBy(...orphan),
       dropped: (item, reason) => this.#dropped(queue, item, reason),
       gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),
-      dispatchAfter: (delay) => this.#dispatchAfter(queue, delay),
+      dispatchAfter: (delay, purpose) => this.#dispatchAfter(queue, delay, purpose),
       stalled: (reason, messages) => emit(waitingEvent(queue, reason, messages)),
       ejected: (peer, duration) => emit({ kind: 'queue-member-ejected', queue, peer, duration }),
       vacanciesChanged: () => (this.#vacanciesChanged = true)
@@ -455,16 +455,14 @@ export class QueueDispatcher implements WaySender<string> {
     return group
   }
 
-  #dispatchAfter(queue: string, delay: number): void {
-    const at = this.#c.clock.monotonic() + delay
-    const known = this.#wakeUps.get(queue)
-    if (known !== undefined && known.at <= at) return
-    known?.timer.cancel()
+  #dispatchAfter(queue: string, delay: number, purpose = ''): void {
+    const key = `${purpose} ${queue}`
+    if (this.#wakeUps.has(key)) return
     const wake = (): void => {
-      this.#wakeUps.delete(queue)
+      this.#wakeUps.delete(key)
       if (this.#groups.has(queue)) this.#touch(this.#group(queue))
     }
-    this.#wakeUps.set(queue, { timer: this.#c.clock.after(delay, wake), at })
+    this.#wakeUps.set(key, this.#c.clock.after(delay, wake))
   }
 
   #dispatch(): void {

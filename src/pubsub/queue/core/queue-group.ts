@@ -47,8 +47,8 @@ export interface QueueGroupPorts {
   gaveUp(item: WorkItem, code: QueueFailure): void
   /** The work item's `charges` may have changed. */
   charged?(item: WorkItem): void
-  /** `dispatch` must be called again within `delay` ms. */
-  dispatchAfter(delay: number): void
+  /** `dispatch` must be called again within `delay` ms. Each purpose has its own timer, so that neither delays the other. */
+  dispatchAfter(delay: number, purpose?: 'spill'): void
   stalled(reason: QueueWaitReason, messages: number): void
   ejected(peer: string, duration: number): void
   vacanciesChanged(): void
@@ -655,7 +655,7 @@ export class QueueGroup implements Consumer {
       distant.add(member)
       if (member.credit > 0) wait = Math.min(wait, left)
     }
-    if (wait < NEVER) this.#ports.dispatchAfter(Math.ceil(wait))
+    if (wait < NEVER) this.#ports.dispatchAfter(Math.ceil(wait), 'spill')
     members.sort((a, b) => delays.get(a)! - delays.get(b)!)
     return distant
   }

@@ -83,8 +83,7 @@ export class SharedQueue {
   #activeAt: number
   #commitAt = 0
   #readAt = 0
-  #wakeAt = 0
-  #wakeUp: Timer | undefined
+  readonly #wakeUps = new Map<string | undefined, Timer>()
   #filling = false
   #scheduled = false
   #stopped = false
@@ -111,15 +110,10 @@ export class SharedQueue {
       dropped: (item, reason) => this.#dropped(item, reason),
       gaveUp: (item, code) => (code === 'ERR_NO_RESPONDERS' ? this.#declined(item) : this.#gaveUp(item, code)),
       charged: (item) => this.#charged(item),
-      dispatchAfter: (delay) => {
-        const now = term.clock.monotonic()
-        if (now < this.#wakeAt && this.#wakeAt <= now + delay) return
-        this.#wakeAt = now + delay
-        this.#wakeUp?.cancel()
-        this.#wakeUp = term.clock.after(delay, () => {
-          this.#wakeAt = 0
-          this.#schedule()
-        })
+      dispatchAfter: (delay, purpose) => {
+        this.#wakeUps.get(purpose)?.cancel()
+        const timer = term.clock.after(delay, () => this.#schedule())
+        this.#wakeUps.set(purpose, timer)
       },
       stalled: (reason, messages) => {
         if (reason === 'no-progress' || reason === 'failing') term.emit(waitingEvent(queue, reason, messages))
@@ -408,7 +402,7 @@ export class SharedQueue {
   /** The unfinished publications stay in the log. */
   stop(): void {
     this.#stopped = true
-    this.#wakeUp?.cancel()
+    for (const timer of this.#wakeUps.values()) timer.cancel()
     this.#pulls.stop()
     this.#backlog.close()
     this.#replies.close()
