@@ -9,7 +9,7 @@ const MAX_KEPT = 256
 /** The samples, and the time that they must span, before a longer path is believed. */
 const STEP_SAMPLES = 8
 const STEP_MS = 4_500
-/** The samples after which a first estimate is settled: if the lowest two agree, and in any case. */
+/** The samples after which a first estimate is settled: if they are the lowest and agree, and in any case. */
 const AGREEING_SAMPLES = 3
 const AGREEMENT = 1.2
 
@@ -76,7 +76,7 @@ export class RoundTripFilter {
   }
 
   #agrees(lowest: number): boolean {
-    return this.samples >= AGREEING_SAMPLES && this.#samples.filter(({ ms }) => ms <= AGREEMENT * lowest).length > 1
+    return this.#samples.filter(({ ms }) => ms <= AGREEMENT * lowest).length >= AGREEING_SAMPLES
   }
 
   #exceeds(ms: number): boolean {

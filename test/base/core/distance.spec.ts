@@ -85,13 +85,14 @@ describe('RoundTripFilter', () => {
     assert.equal(feed(100, () => 80, 'backlog').at(-1), 1)
   })
 
-  it('settles at once on a LAN, and otherwise when two samples agree', () => {
+  it('settles at once on a LAN, and otherwise when three samples agree', () => {
     const settledAfter = (...samples: number[]): number => {
       const filter = new RoundTripFilter()
       for (const [i, ms] of samples.entries()) if (!filter.isSettled) filter.add(ms, 250 * i)
       return filter.samples
     }
     assert.deepEqual([settledAfter(0.4), settledAfter(161, 165, 160), settledAfter(300, 90, 40, 2)], [1, 3, 4])
+    assert.equal(settledAfter(84, 51, 58, 28, 2), 5)
   })
 })
 
