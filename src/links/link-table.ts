@@ -290,11 +290,6 @@ export class LinkTable implements Links, LinkOwner {
     for (const link of [...this.linksOf(peer)]) if (link.resumable !== undefined) link.close().catch(() => {})
   }
 
-  /** Whether a resumable link with the peer is interrupted, or has not managed to open. */
-  isInterrupted(peer: string): boolean {
-    return Iterator.from(this.linksOf(peer)).some((link) => link.isInterrupted || (link.canResume && !link.attached))
-  }
-
   /** The bytes that the links with a peer hold. */
   keptFor(peer: string): number {
     return Iterator.from(this.linksOf(peer)).reduce((sum, link) => sum + link.kept, 0)

@@ -41,7 +41,7 @@ type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIt
  * sealed in all queues, so the filter runs here on the plaintext.
  *
  * If a publisher does not supply its keys, other publishers are delayed only for seconds. An at-most-once subscription
- * then drops the message, unless the publisher is reconnecting and no other is delayed.
+ * then drops the message, unless the publisher may still answer and no other is delayed.
  * An at-least-once subscription postpones all messages of that publisher until it answers.
  * Total order allows neither, so the loop fails with `ERR_PEER_UNREACHABLE` and the next loop retries.
  *

@@ -147,6 +147,9 @@ export interface SealingServices {
   readers: TopicReaders
 }
 
+/** After an outage, a key request may still need its own backoff, a dial's backoff and a handshake. */
+const KEY_RETRY_MS = 20_000
+
 /** Creates the services that sign, encrypt, verify and decrypt publications and rumours. */
 export function createSealing({ security, limits }: Config, components: SealingComponents): SealingServices {
   const { identity, clock, coalescer, emit, authority, policy } = components
@@ -166,7 +169,10 @@ export function createSealing({ security, limits }: Config, components: SealingC
     clock,
     opener: sealing.opener,
     silentFor: (peer) => sealing.silentFor(peer),
-    isInterrupted: (peer) => reconnections.isInOutage(peer) || components.links.isInterrupted(peer),
+    mayAnswer: (peer) =>
+      reconnections.isEnabled &&
+      !reconnections.isGone(peer) &&
+      sealing.unansweredFor(peer) < limits.resumeTimeout + KEY_RETRY_MS,
     retention: limits.retention.age,
     policy,
     refused: (peer, reason) =>

@@ -1,7 +1,7 @@
 /** Tracks the peers that are unreachable but not yet gone, dials them, and ends their links if they stay away. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import type { Timer } from '../../base/ports.ts'
 import { type Absence, type AbsenceLimits, isSilent, stageOf } from '../core/absence.ts'
 import { ChannelResumer, type ChannelResumerOptions } from './channel-resumer.ts'
@@ -46,9 +46,6 @@ export interface ReconnectionsOptions extends ChannelResumerOptions {
   emit(event: ReconnectionEvent): void
 }
 
-/** Outlasts the backoff of a request that failed before the first connection. */
-const FIRST_CONTACT_MS = 10_000
-
 /** What membership knows about a peer. */
 export interface PeerStanding {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left'
@@ -79,8 +76,7 @@ export class Reconnections {
   standingOf: (peer: string) => PeerStanding | undefined = () => undefined
   readonly #options: ReconnectionsOptions
   readonly #contacts = new BoundedMap<string, Contact>(MAX_PEERS)
-  /** Until when each peer that only relays have shown is given time to connect. */
-  readonly #relayed = new BoundedMap<string, number>(MAX_PEERS)
+  readonly #gone = new BoundedSet<string>(MAX_PEERS)
   readonly #absent = new Map<string, Reconnection>()
   /** The peers that are absent or have a suspended channel, with the time of their first review. */
   readonly #watched = new Map<string, number>()
@@ -155,10 +151,14 @@ export class Reconnections {
     return clock.monotonic() - this.returnedAt(peer) > limits.failureTimeout
   }
 
-  /** Whether this node waits for the peer, or has only just stopped waiting because it is back. See also `heardOf`. */
+  /** Whether this node waits for the peer, or has only just stopped waiting because it is back. */
   isInOutage(peer: string): boolean {
-    if (!this.#isStopped && this.#options.clock.monotonic() < (this.#relayed.get(peer) ?? 0)) return true
     return this.canResume(peer) && !this.isSteady(peer)
+  }
+
+  /** Whether the peer has left, refused or timed out, and has shown no sign of life since. False for an unknown peer. */
+  isGone(peer: string): boolean {
+    return this.#gone.has(peer)
   }
 
   /** Whether this node hears no peer, or has only just begun to hear one again. */
@@ -187,18 +187,15 @@ export class Reconnections {
   met(peer: string, canResume: boolean): void {
     if (!this.isEnabled) return
     const { clock } = this.#options
-    if (this.#relayed.has(peer) && !this.#contacts.has(peer))
-      this.#relayed.set(peer, canResume ? clock.monotonic() + FIRST_CONTACT_MS : 0)
+    this.#gone.delete(peer)
     if (canResume) this.#contacts.touch(peer, this.#contacts.get(peer) ?? newContact(clock.monotonic()))
     else if (this.#contacts.delete(peer)) this.gone(peer, 'restarted')
     this.changed(peer)
   }
 
-  /** A relay has brought a message of the peer. An outage may begin before the first connection with it. */
+  /** A relay has brought a message of the peer. */
   heardOf(peer: string): void {
-    const { host, clock, limits } = this.#options
-    if (!this.isEnabled || this.#contacts.has(peer) || host.isConnected(peer)) return
-    this.#relayed.touch(peer, clock.monotonic() + limits.resumeTimeout + DIAL_MS)
+    this.#gone.delete(peer)
   }
 
   heard(peer: string, now: number): void {
@@ -249,6 +246,8 @@ export class Reconnections {
 
   /** Ends the peer's suspended links. Its other links end with their connection. */
   gone(peer: string, reason: GoneReason): void {
+    if (reason === 'restarted') this.#gone.delete(peer)
+    else if (reason !== 'limit') this.#gone.add(peer)
     // The new process may have sent its hello already.
     if (reason !== 'restarted' || !this.#options.host.isConnected(peer)) this.#contacts.delete(peer)
     // A link that has sent nothing can open to the new process.

@@ -154,7 +154,7 @@ export class BroadcastReceiver {
       this.#refetch(packet, joinedFor)
       return 'unproven'
     }
-    if (this.#needsBackfill) this.#c.links.reconnections?.heardOf(publisher)
+    this.#c.links.reconnections?.heardOf(publisher)
     this.#accept(packet, joinedFor)
     return 'genuine'
   }

@@ -91,6 +91,11 @@ export class SealedExchange implements LinkHandler {
     return since === undefined ? 0 : this.#components.clock.monotonic() - since
   }
 
+  /** Unlike `silentFor`, this counts from the first request, and starts again after a time without requests. */
+  unansweredFor(peer: string): number {
+    return this.#retries.unansweredFor(peer, this.#components.clock.monotonic())
+  }
+
   reachable(peer: string): void {
     this.#silentSince.delete(peer)
     if (this.#asked.has(peer)) this.#handle({ kind: 'reachable', peer })

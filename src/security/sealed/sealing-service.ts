@@ -62,6 +62,11 @@ export class SealingService {
     return this.#exchange.silentFor(peer)
   }
 
+  /** How long the current series of key requests to a publisher has been without an answer, in ms. */
+  unansweredFor(peer: string): number {
+    return this.#exchange.unansweredFor(peer)
+  }
+
   stop(): void {
     this.#unsubscribe()
     this.#exchange.stop()

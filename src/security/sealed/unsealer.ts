@@ -19,8 +19,8 @@ export interface UnsealerComponents {
   readonly refused: (peer: string, reason: RefusalReason) => void
   /** How long a publisher has left key requests unanswered, in ms. */
   readonly silentFor: (peer: string) => number
-  /** Whether the connection with a publisher is interrupted, or has only just returned. */
-  readonly isInterrupted?: (peer: string) => boolean
+  /** True until a publisher is known to be gone, or has not answered for longer than an outage may last. */
+  readonly mayAnswer?: (peer: string) => boolean
   /** The maximum age of publication log entries, in ms. */
   readonly retention: number
 }
@@ -142,7 +142,10 @@ export class Unsealer {
     )
   }
 
-  /** Like `open`, but waits only during an outage of the publisher, and while `mayWait` is true. */
+  /**
+   * Like `open`, but waits only while the publisher may answer and `mayWait` is true. It needs no evidence of an outage,
+   * because an outage can begin before this node has a connection or a link with the publisher.
+   */
   async openDuringOutage(
     message: WireMessage,
     reader: string,
@@ -150,9 +153,9 @@ export class Unsealer {
     options: OpenOptions,
     mayWait: () => boolean
   ): Promise<MeshError | undefined> {
-    const { clock, isInterrupted } = this.#components
+    const { clock, mayAnswer } = this.#components
     let opening: Promise<MeshError | undefined> | undefined
-    while (isInterrupted?.(author.peer) && mayWait()) {
+    while (mayAnswer?.(author.peer) && mayWait()) {
       opening ??= this.open(message, reader, author, options)
       const pause = Promise.withResolvers<'pending'>()
       const timer = clock.after(OUTAGE_POLL_MS, () => pause.resolve('pending'))

@@ -1,5 +1,6 @@
 /** Retry state machine for key requests: exponential backoff, and an immediate retry when a peer returns. */
 
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import type { Machine, Sink } from '../../../base/core/machine.ts'
 
 export type CallInput =
@@ -19,11 +20,22 @@ interface Call {
   due: number
 }
 
+/** Unanswered calls to one peer that overlap or follow each other at once. */
+interface Series {
+  readonly since: number
+  /** A later call begins a new series. */
+  until: number
+}
+
+const MAX_PEERS = 4_096
+/** A call that is made this soon after another has timed out continues its series. */
+const SERIES_GAP_MS = 1_000
 const BACKOFF_BASE_MS = 500
 const BACKOFF_MAX_MS = 8_000
 
 export class RetryingCalls implements Machine<CallInput, CallEffect> {
   readonly #calls = new Map<number, Call>()
+  readonly #series = new BoundedMap<string, Series>(MAX_PEERS)
 
   /** Monotonic time of the next `wake`, or Infinity. An early or spurious wake is harmless. */
   get due(): number {
@@ -32,8 +44,14 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
     return at
   }
 
+  /** How long the peer has been called without a pause and without any answer, in ms. */
+  unansweredFor(peer: string, now: number): number {
+    const series = this.#series.get(peer)
+    return series === undefined || now > series.until ? 0 : now - series.since
+  }
+
   handle(input: CallInput, now: number, sink: Sink<CallEffect>): void {
-    if (input.kind === 'answered') this.#calls.delete(input.call)
+    if (input.kind === 'answered') this.#answered(input.call, now)
     else if (input.kind === 'call') {
       const call = {
         peer: input.peer,
@@ -42,6 +60,7 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
         due: now + BACKOFF_BASE_MS
       }
       this.#calls.set(input.call, call)
+      this.#extendSeries(call, now)
       sink.push({ kind: 'say', call: input.call, peer: input.peer })
     } else if (input.kind === 'reachable') {
       for (const [name, call] of this.#calls) if (call.peer === input.peer) this.#send(name, call, now, sink)
@@ -53,6 +72,22 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
         } else if (call.due <= now) this.#send(name, call, now, sink)
       }
     }
+  }
+
+  /** An answer ends the series. The calls that remain begin the next one. */
+  #answered(name: number, now: number): void {
+    const peer = this.#calls.get(name)?.peer
+    if (peer === undefined) return
+    this.#calls.delete(name)
+    this.#series.delete(peer)
+    for (const call of this.#calls.values()) if (call.peer === peer) this.#extendSeries(call, now)
+  }
+
+  #extendSeries({ peer, until }: Call, now: number): void {
+    const known = this.#series.get(peer)
+    const series = known === undefined || now > known.until ? { since: now, until: now } : known
+    series.until = Math.max(series.until, until + SERIES_GAP_MS)
+    this.#series.touch(peer, series)
   }
 
   #send(name: number, call: Call, now: number, sink: Sink<CallEffect>): void {
