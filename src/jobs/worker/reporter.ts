@@ -14,15 +14,12 @@ import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
 import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { firstNames, hasManyNames, nameBytes } from '../core/open-waits.ts'
-import { pauseAfter } from '../core/report-pace.ts'
+import { bytesAfter, LARGE_REPORT_BYTES, pauseAfter, REPORT_BYTES } from '../core/report-pace.ts'
 import type { Corrections } from './corrections.ts'
 import type { ReportedRun } from './job-run.ts'
 
 /** A run that ends within this time is reported once, with its outcome. */
 const START_DELAY_MS = 20
-/** A report is closed at about this size. The link idles for a round trip after each large one. */
-const REPORT_BYTES = 262_144
-const LARGE_REPORT_BYTES = 2 * 2 ** 20
 /** The estimated size of a run without its values. */
 const RUN_BYTES = 64
 /** The pause after a refusal that a quick retry would not change. */
@@ -96,6 +93,9 @@ export class Reporter<R extends ReportedRun> {
    */
   #takesLarge: boolean | undefined
   #takesAllNames = false
+  /** The limit of a large report that has only small values. */
+  #lightBytes = REPORT_BYTES
+  #wasHeavy = false
   /** The next small report also lists the runs that wait for a large one. */
   #renews = false
   #progress = new CallProgress()
@@ -206,7 +206,8 @@ export class Reporter<R extends ReportedRun> {
   }
 
   async #deliver(report: Report<R>): Promise<void> {
-    const { client, tooLarge } = this.#components
+    const { client, clock, tooLarge } = this.#components
+    const sentAt = clock.monotonic()
     const { isLarge, runs, renewals } = report
     let isAnswered = false
     this.#pause(report)
@@ -225,6 +226,7 @@ export class Reporter<R extends ReportedRun> {
       // Without runs there is nothing to lose, and a leader that waits for this worker asks again.
       if (runs.size === 0 && this.#failures > 0) [this.#unknown, this.#probing] = [undefined, false]
     }
+    if (isLarge) this.#lightBytes = isAnswered ? bytesAfter(report.bytes, clock.monotonic() - sentAt) : REPORT_BYTES
     if (isLarge) this.#large = undefined
     else this.#small = undefined
     this.#sendDue()
@@ -247,8 +249,10 @@ export class Reporter<R extends ReportedRun> {
     }
     if (heavy.length === 0 && lightBytes <= SMALL_BYTES && !light.some((run) => small?.renewals.has(run)))
       return undefined
-    const report = emptyReport<R>(true, heavy.length > 0 ? LARGE_REPORT_BYTES : REPORT_BYTES)
-    for (const run of heavy.length > 0 ? heavy : light) {
+    // Large values take turns with the small ones for which the small report has no room.
+    const isHeavy = (this.#wasHeavy = heavy.length > 0 && !(this.#wasHeavy && lightBytes > SMALL_BYTES))
+    const report = emptyReport<R>(true, isHeavy ? LARGE_REPORT_BYTES : this.#lightBytes)
+    for (const run of isHeavy ? heavy : light) {
       if (isFull(report) || (report.runs.size > 0 && valueBytes(run) > report.maxBytes)) break
       this.#add(report, run, false)
     }
