@@ -43,10 +43,14 @@ export async function aiMesh() {
   const record = async (id = 'job', options = {}) => (await client.jobs.get('worker', id, { ...WAIT, ...options }))!
   return {
     ...{ jobs: client.jobs, runs, record, start },
-    voter: (release: Release) => start(release, { controlPlane: { expect: 1 }, dataDir: join(root.path, 'voter') }),
+    voter: (release: Release, options = {}) =>
+      start(release, { ...options, controlPlane: { expect: 1 }, dataDir: join(root.path, 'voter') }),
     /** Workers with the same `folder` have the same peer ID. */
-    async worker(release: Release, handler: Handler, { folder = '', type = 'work' } = {}) {
-      const node = await start(release, folder === '' ? {} : { dataDir: join(root.path, folder) })
+    async worker(release: Release, handler: Handler, { folder = '', type = 'work', region = '' } = {}) {
+      const node = await start(release, {
+        ...(folder !== '' && { dataDir: join(root.path, folder) }),
+        ...(region !== '' && { region })
+      })
       const work = ({ id }, ctx) => {
         runs.push(`${release.name} ${id}`)
         const ask: Ask = async (settings, { mode = 'generate', name } = {}) =>

@@ -58,6 +58,43 @@ needs('git', 'tar').describe('jobs with units beside workers of 0.4.0 [slow]', f
     for (const id of ids) assert.equal((await mesh.record(id)).attempts, 1)
   })
 
+  it('go to the nearest newer worker while it is idle, and to farther ones while it is busy', async () => {
+    await using mesh = await drafting()
+    const voter = await mesh.voter(CURRENT, { region: 'eu', zone: 'a' })
+    const first = await mesh.worker(CURRENT, async (ctx, ask, { id }) => {
+      await ask({ model: mesh.model, prompt: id })
+      ctx.term('The job waits for a retry.')
+    })
+    const ids = numbers(12).map((i) => `job-${i}`)
+    for (const id of ids) await mesh.send(id)
+    for (const id of ids) await assert.rejects(mesh.result(id))
+    await first.stop()
+    // The old worker is the nearest, so the router chooses it first.
+    const old = await mesh.start(released, { region: 'eu', zone: 'a' })
+    await old.agent('worker', { receive: { work: () => assert.fail('The old worker got a job.') } })
+    const ran: string[] = []
+    let gate = Promise.resolve()
+    for (const region of ['us', 'eu', 'us']) {
+      const handler: Handler = async (_ctx, ask, { id }) => {
+        ran.push(region)
+        await gate
+        return ask({ model: mesh.model, prompt: id })
+      }
+      await mesh.worker(CURRENT, handler, { region })
+    }
+    await until('the pool', () => voter.explain({ data: 0 }, 'worker').runnersUp.length === 3)
+    for (const id of ids.slice(3)) {
+      await mesh.jobs.retry('worker', id, WAIT)
+      await mesh.result(id)
+    }
+    assert.deepEqual(ran.splice(0), Array(9).fill('eu'))
+    const { promise, resolve } = Promise.withResolvers<void>()
+    gate = promise
+    for (const id of ids.slice(0, 3)) await mesh.jobs.retry('worker', id, WAIT)
+    await until('three runs', () => ran.length === 3).finally(resolve)
+    assert.deepEqual(ran.toSorted(), ['eu', 'us', 'us'])
+  })
+
   for (const delivery of ['at-least-once', 'exactly-once']) {
     it(`wait with an event while their worker is rolled back, and finish after its upgrade (${delivery})`, async () => {
       await using mesh = await drafting()

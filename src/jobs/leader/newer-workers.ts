@@ -80,7 +80,10 @@ export class NewerWorkers {
     const members = this.#allowed(send, usable)
     if (members.length === 0) this.#waiting.set(send, clock.monotonic())
     else {
-      send.newerWorker = members[Math.floor(sending.random() * members.length)]!.target.locality.peer
+      // The job cannot leave a busy worker afterwards, so distance decides only among the idle ones.
+      const isTaken = (member: Member): boolean => member.inFlight > 0 || !members.includes(member)
+      const nearest = members[0]!.target.group.pick(clock.monotonic(), undefined, isTaken)
+      send.newerWorker = (nearest ?? members[Math.floor(sending.random() * members.length)]!).target.locality.peer
       this.#assigned.add(send)
     }
     return members.length > 0
