@@ -24,3 +24,15 @@ export type RunState =
   | 'running'
   /** The worker has withdrawn its start report. */
   | 'stopped'
+
+/** The state of one node's handlers for an agent and type. */
+export interface HandlerReport {
+  /** The jobs that are running or queued. */
+  readonly held: number
+  /** How many jobs can run at once. */
+  readonly slots: number
+  /** How long a job occupies its slot, in ms. Absent until that is known. */
+  readonly run?: number | undefined
+  /** How long a job blocks the event loop, in ms. */
+  readonly block: number
+}

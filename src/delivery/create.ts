@@ -31,6 +31,7 @@ import { Caller } from './requests/caller.ts'
 import { lossesOf, lost } from './sender/dead-letters/losses.ts'
 import { DeliveryService, type DeliveryServiceComponents } from './sender/delivery-service.ts'
 import { Forwarder } from './sender/forwarder.ts'
+import { HandlerQueries } from './sender/pools/handler-queries.ts'
 import { PoolBacklogs } from './sender/pools/pool-backlogs.ts'
 import { StalledItems } from './sender/pools/stalled-items.ts'
 import type { SendingComponents } from './sender/sends/send-policy.ts'
@@ -122,6 +123,11 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
     ...components,
     reserve: (peer, template, data) => caller.reserve(peer, template, data)
   })
+  const queries = new HandlerQueries({
+    ...components,
+    self: host.peer,
+    call: (peer, template) => caller.reserve(peer, template, null)
+  })
   const stalls = new StalledItems(components)
   router.onChange = (agent, peer) => {
     pools.changed(agent, peer)
@@ -134,6 +140,7 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
     deliver: registry.deliver,
     protect,
     pools,
+    queries,
     sent,
     stalls,
     limits,

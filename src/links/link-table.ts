@@ -15,6 +15,7 @@ import {
   RUNTIME
 } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
+import { HANDLER_REPORTS_FEATURE } from '../../protocols/jobs/handler-report.ts'
 import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
@@ -160,6 +161,7 @@ export class LinkTable implements Links, LinkOwner {
         PROGRESS_FEATURE,
         CLOCK_FEATURE,
         BUSY_RESPONSES_FEATURE,
+        HANDLER_REPORTS_FEATURE,
         ...(this.reconnections.isEnabled ? [RESUME_FEATURE] : [])
       ]
     }

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { createNode } from '../../src/index.ts'
 import { delayProxy } from '../kit/delay-proxy.ts'
 import { freePort } from '../kit/free-port.ts'
+import { type HostProcess, hostProcess } from '../kit/host-process.ts'
 import { until } from '../kit/until.ts'
+import type * as Scripts from './distance-scripts.ts'
 
 type Options = NonNullable<Parameters<typeof createNode>[0]>
 
@@ -50,6 +52,48 @@ describe('distance over sockets', () => {
       await until('all three to run', () => ran.length === 3).finally(resolve)
       await burst
       assert.deepEqual(ran.toSorted(), [0, 1, 2])
+    }
+  })
+
+  it('spreads a burst for a handler that blocks, whatever its concurrency', async () => {
+    await using stack = new AsyncDisposableStack()
+    const script = new URL('./distance-scripts.ts', import.meta.url)
+    const bootstrap: string[] = []
+    const hosts: HostProcess<typeof Scripts>[] = []
+    for (const delay of [0, 80, 80]) {
+      const port = await freePort()
+      const announce = [`127.0.0.1:${stack.use(await delayProxy(port, delay)).port}`]
+      const options = { listen: [`127.0.0.1:${port}`], announce, relay: { server: false }, logger: false } as const
+      hosts.push(stack.use(await hostProcess<typeof Scripts>(script, options)))
+      await hosts.at(-1)!.call('blockingWorker')
+      bootstrap.push(...announce)
+    }
+    const hub = stack.use(await createNode({ listen: [], bootstrap, logger: false }))
+    const front = await hub.agent('front')
+    await until('the distances', () => {
+      const { distance, runnersUp } = hub.explain({ data: 0 }, 'worker')
+      return distance! < 80 && runnersUp.filter((other) => other.distance! >= 150).length === 2
+    })
+    await until('the members', () => hub.explain({ data: 0 }, { topic: 'work' }).publication?.hosts === 3)
+    const runs = () => Promise.all(hosts.map((host) => host.call('runs')))
+    /** Returns how many of the items ran on each host. */
+    const burst = async (size: number, submit: () => Promise<unknown>): Promise<number[]> => {
+      const before = await runs()
+      const counts = async () => (await runs()).map((count, i) => count - before[i]!)
+      await Promise.all(Array.from({ length: size }, submit))
+      await until('all runs', async () => (await counts()).reduce((a, b) => a + b) === size)
+      return counts()
+    }
+    const options = { type: 'work', timeout: 60_000 }
+    for (const [kind, submit] of Object.entries({
+      requests: () => front.request('worker', 0, { ...options, type: 'call' }),
+      'at-most-once messages': () => front.send('worker', 0, { ...options, delivery: 'at-most-once' }),
+      messages: () => front.send('worker', 0, options),
+      publications: () => front.publish('work', 0)
+    })) {
+      for (let i = 0; i < 10; i++) await burst(1, submit)
+      const counts = await burst(90, submit)
+      assert.ok(counts[1]! >= 8 && counts[2]! >= 8, `${kind}: ${counts}`)
     }
   })
 

@@ -2,8 +2,17 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 import { seedTiers } from '../kit/seed-tiers.ts'
 
-const KINDS = ['request', 'stream', 'message', 'job', 'queue group', 'replicated queue group'] as const
-type Kind = (typeof KINDS)[number]
+const KINDS = [
+  'request',
+  'stream',
+  'message',
+  'job',
+  'queue group',
+  'replicated queue group',
+  'at-most-once queue group',
+  'pipeline'
+] as const
+type Kind = (typeof KINDS)[number] | 'at-most-once message'
 const FAR = { latency: [80, 88] } as const
 
 interface Layout {
@@ -29,12 +38,15 @@ async function poolOf(kind: Kind, seed: number, { far = [], regions = [], handle
   for (const i of far) mesh.setLink(i, FAR)
   const ran: number[] = []
   const broken = new Set<number>()
+  const handling = { ms: handlerMs }
   const durable = isReplicated ? ({ durable: 'replicated' } as const) : {}
+  const delivery = kind.startsWith('at-most-once') ? 'at-most-once' : 'at-least-once'
+  const isCall = kind === 'request' || kind === 'stream' || kind === 'pipeline'
   const workers = []
   for (const i of [1, 2, 3, 4]) {
     const handler = async (): Promise<void> => {
       if (broken.has(i)) throw new Error('broken')
-      if (handlerMs > 0) await mesh.sleep(handlerMs)
+      if (handling.ms > 0) await mesh.sleep(handling.ms)
       ran.push(i)
     }
     const stream = async function* () {
@@ -42,47 +54,50 @@ async function poolOf(kind: Kind, seed: number, { far = [], regions = [], handle
     }
     const worker = await mesh.run(mesh.nodes[i]!.agent('worker'))
     const one = { concurrency: 1 }
-    if (kind === 'request' || kind === 'stream') worker.handle('work', kind === 'stream' ? stream : handler, one)
-    else if (kind === 'message' || kind === 'job') worker.receive('work', handler, one)
-    else
-      await mesh.run(
-        worker.subscribe('work', handler, { queue: 'q', delivery: 'at-least-once', ...one, ...durable }).ready
-      )
+    if (isCall) worker.handle('work', kind === 'stream' ? stream : handler, one)
+    else if (!kind.endsWith('queue group')) worker.receive('work', handler, one)
+    else await mesh.run(worker.subscribe('work', handler, { queue: 'q', delivery, ...one, ...durable }).ready)
     workers.push(worker)
   }
   const front = await mesh.run(mesh.nodes[0]!.agent('front'))
   await mesh.advance(20_000)
   const options = { type: 'work', timeout: 120_000 }
+  const stages = [{ name: 'work', agent: 'worker', concurrency: 64, timeout: 120_000 }]
+  const pipeline = kind === 'pipeline' ? await mesh.run(mesh.nodes[0]!.pipeline('line', { stages })) : undefined
   const submit = (): Promise<unknown> => {
+    if (pipeline !== undefined) return pipeline.send(0)
+    if (kind === 'at-most-once message') return front.send('worker', 0, { type: 'work', delivery })
     if (kind === 'request') return front.request('worker', 0, options)
     if (kind === 'stream') return Array.fromAsync(front.stream('worker', 0, options))
     if (kind === 'message' || kind === 'job') return front.send('worker', 0, { type: 'work', ...durable })
     return front.publish('work', 0, durable)
   }
-  /** Submits `size` items at a time, and returns how many ran on each worker, and the time for all. */
-  const load = async (bursts: number, size: number, pause = 0) => {
+  /** Submits `size` items at a time, `gap` ms apart. Returns how many ran on each worker, and the time for all. */
+  const load = async (bursts: number, size: number, pause = 0, gap = 0) => {
     let ms = 0
     ran.length = 0
     for (let burst = 1; burst <= bursts; burst++) {
-      const submitted = Promise.all(Array.from({ length: size }, submit))
+      const submitted = Promise.all(
+        Array.from({ length: size }, (_, i) => (gap === 0 ? submit() : mesh.sleep(i * gap).then(submit)))
+      )
       for (; ran.length < burst * size && ms < 120_000; ms += 10) await mesh.advance(10)
       await mesh.run(submitted)
       await mesh.advance(pause)
     }
     return { counts: [1, 2, 3, 4].map((i) => ran.filter((node) => node === i).length), ms }
   }
-  return { mesh, workers, broken, load, [Symbol.asyncDispose]: () => mesh[Symbol.asyncDispose]() }
+  return { mesh, workers, broken, handling, load, [Symbol.asyncDispose]: () => mesh[Symbol.asyncDispose]() }
+}
+
+function eachSeed(title: string, scenario: (seed: number) => Promise<void>): void {
+  for (const { seeds, label } of seedTiers([1, 2, 3], 0))
+    it(`${title} ${label}`, async () => {
+      for (const seed of seeds) await scenario(seed)
+    })
 }
 
 for (const kind of KINDS) {
   describe(`the worker for a ${kind}, simulated`, () => {
-    const eachSeed = (title: string, scenario: (seed: number) => Promise<void>): void => {
-      for (const { seeds, label } of seedTiers([1, 2, 3], 0))
-        it(`${title} ${label}`, async () => {
-          for (const seed of seeds) await scenario(seed)
-        })
-    }
-
     eachSeed('is on the LAN, follows a change of path, and is far once the near one has closed', async (seed) => {
       await using pool = await poolOf(kind, seed, { far: [3, 4] })
       const { counts } = await pool.load(60, 1, 20)
@@ -114,7 +129,7 @@ for (const kind of KINDS) {
       assert.deepEqual((await pool.load(20, 5)).counts, [100, 0, 0, 0])
     })
 
-    if (kind === 'request' || kind === 'stream') return
+    if (['request', 'stream', 'pipeline', 'at-most-once queue group'].includes(kind)) return
     eachSeed('is far while the near one fails', async (seed) => {
       await using pool = await poolOf(kind, seed, { far: [2, 3, 4] })
       pool.broken.add(1)
@@ -123,3 +138,56 @@ for (const kind of KINDS) {
     })
   })
 }
+
+describe('the worker for an at-most-once message, simulated', () => {
+  const poolWith = (seed: number, layout: Layout) => poolOf('at-most-once message', seed, { far: [2, 3, 4], ...layout })
+  /** An even share is a quarter. */
+  const assertSpread = (counts: number[], total: number): void => {
+    assert.equal(counts[0]! + counts[1]! + counts[2]! + counts[3]!, total)
+    assert.ok(
+      counts.every((count) => count > 0 && count < 0.45 * total),
+      `${counts}`
+    )
+  }
+
+  for (const handlerMs of [0, 15]) {
+    eachSeed(`is near for a handler of ${handlerMs} ms, also in bursts`, async (seed) => {
+      await using pool = await poolWith(seed, { handlerMs })
+      const { counts } = await pool.load(40, 1, 20)
+      assert.ok(counts[0]! >= 36, `${counts}`)
+      const size = handlerMs === 0 ? 200 : 5
+      assert.deepEqual((await pool.load(10, size, 20)).counts, [10 * size, 0, 0, 0])
+    })
+  }
+
+  eachSeed('is any in a burst of slow messages, and near when they come one at a time', async (seed) => {
+    await using pool = await poolWith(seed, { handlerMs: 1_000 })
+    for (let burst = 0; burst < 2; burst++) assertSpread((await pool.load(1, 80, 1_000)).counts, 80)
+    assert.deepEqual((await pool.load(10, 1, 200)).counts, [10, 0, 0, 0])
+  })
+
+  eachSeed('is any once a fast handler has become slow, and near again after that', async (seed) => {
+    await using pool = await poolWith(seed, {})
+    await pool.load(20, 1, 20)
+    pool.handling.ms = 2_000
+    assertSpread((await pool.load(1, 80, 0, 50)).counts, 80)
+    pool.handling.ms = 0
+    await pool.load(60, 1, 100)
+    assert.deepEqual((await pool.load(20, 5, 20)).counts, [100, 0, 0, 0])
+  })
+
+  eachSeed('is any while the event loop of the near one is blocked', async (seed) => {
+    await using pool = await poolWith(seed, {})
+    await pool.load(20, 1, 20)
+    pool.mesh.pause(1)
+    void pool.mesh.sleep(2_000).then(() => pool.mesh.resume(1))
+    assertSpread((await pool.load(1, 200, 0, 10)).counts, 200)
+  })
+
+  eachSeed('is in the same region until the handler is known to be slow', async (seed) => {
+    await using pool = await poolWith(seed, { regions: ['eu', 'eu', 'us', 'us', 'us'], handlerMs: 1_000 })
+    assert.deepEqual((await pool.load(1, 10)).counts, [10, 0, 0, 0])
+    await pool.load(1, 1, 1_000)
+    assertSpread((await pool.load(1, 80)).counts, 80)
+  })
+})

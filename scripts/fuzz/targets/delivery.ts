@@ -12,6 +12,7 @@ import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepac
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import * as framing from '../../../protocols/framing/messages.ts'
+import { parseHandlerReport } from '../../../protocols/jobs/handler-report.ts'
 import { operationId, parseDurations, parseOperations } from '../../../protocols/jobs/operations.ts'
 import { parseReservation, parseSlots } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
@@ -421,6 +422,12 @@ export const delivery: readonly Target[] = [
     read: (input) => parseReservation(unpack(input)),
     write: (reservation) => pack(reservation),
     values: [{ jobs: 3, age: 1.5 }]
+  }),
+  target({
+    name: 'jobs handler report',
+    read: (input) => parseHandlerReport(unpack(input)),
+    write: (report) => pack(report),
+    values: [{ held: 3, slots: 2, run: 1.5, block: 0.5 }]
   }),
   target({ name: 'jobs slots', read: (input) => parseSlots(unpack(input)), write: pack, values: [3] }),
   target({

@@ -4,6 +4,7 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { RetryOptions } from '../../../protocols/errors.ts'
 import { isQuestion, MeshError } from '../../../protocols/errors.ts'
+import type { HandlerReport } from '../../../protocols/jobs/messages.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import { scopeOf } from '../../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../../base/ports.ts'
@@ -108,10 +109,14 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   protected trialCalls = 100
   /** False if an overflow strategy decides what happens to queued items. */
   protected returnsItems = true
+  /** When the latest asynchronous run of a message started, in monotonic ms. */
+  protected lastStartAt: number | undefined
   readonly #host: HandlerQueueHost
   #kept: WeakSet<WorkItem> | undefined
   #trimTimer: Timer | undefined
   #untimedCalls = 0
+  /** How long the latest timed call took to return, in ms. */
+  #callMs = 0
   #blocking = false
   #hungRuns = 0
   #leaving = false
@@ -160,6 +165,16 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
 
   get saturated(): boolean {
     return this.running >= this.concurrency
+  }
+
+  get report(): HandlerReport {
+    // While no slot is free, every run has lasted since the latest start. That shows a slowdown before any run ends.
+    const now = this.#host.clock.monotonic()
+    const stalledMs = this.unusedSlots > 0 ? 0 : now - (this.lastStartAt ?? now)
+    const { meanRunMs } = this.prefetch
+    const run = stalledMs < LONG_RUN_MS ? meanRunMs : Math.max(stalledMs, meanRunMs ?? 0)
+    const slots = Math.min(Number.MAX_SAFE_INTEGER, Math.max(1, this.running + this.unusedSlots))
+    return { held: this.running + this.length, slots, ...(run !== undefined && { run }), block: this.#callMs }
   }
 
   get takesReservations(): boolean {
@@ -279,12 +294,14 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
    * Call when the handler call has returned. `finished` is false if the run continues asynchronously. Returns the call's
    * duration in ms, or 0 if it was not timed.
    */
-  protected afterCall(calledAt: number, finished: boolean): number {
+  protected afterCall(calledAt: number, finished: boolean, mayPause = true): number {
     if (calledAt < 0) return 0
     const ms = this.#host.clock.monotonic() - calledAt
     if (finished) this.prefetch.ran(ms)
-    this.#blocking = ms >= BLOCKING_MS
+    this.#callMs = ms
     this.#untimedCalls = ms < 1 ? TIMING_INTERVAL : 0
+    if (!mayPause) return ms
+    this.#blocking = ms >= BLOCKING_MS
     if (this.#blocking) this.#pause(0)
     return ms
   }

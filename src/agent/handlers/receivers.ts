@@ -278,8 +278,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #invoke(inbound: Inbound, key: string | undefined, ended?: () => void): boolean {
     const began = this.#stats.begin()
     const context = new ReceiveContext(inbound, this.#host)
-    // At-most-once messages are never paused, because a full queue would drop them.
-    const calledAt = inbound.lease === undefined ? -1 : this.beforeCall()
+    const calledAt = this.beforeCall()
     const free = this.#borrows ? borrow(inbound) : undefined
     let later: Promise<unknown> | undefined
     try {
@@ -287,7 +286,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     } catch (error) {
       this.#threw(context, error)
     }
-    const ms = this.afterCall(calledAt, later === undefined)
+    // At-most-once messages are never paused, because a full queue would drop them.
+    const ms = this.afterCall(calledAt, later === undefined, inbound.lease !== undefined)
     if (later === undefined) {
       this.#stats.end(began)
       context.ack()
@@ -351,6 +351,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     ended: (() => void) | undefined
   ): void {
     this.running++
+    this.lastStartAt = startedAt
     // The slot now bounds the message, so the sender can use its credit for others.
     if (context.inbound.lease !== undefined) context.inbound.release()
     let finished = false

@@ -2,6 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import type { HandlerReport } from '../../../protocols/jobs/messages.ts'
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import { senderOf, urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import { afterStall } from '../../base/deadline.ts'
@@ -41,6 +42,7 @@ export interface OfferingQueue {
   /** How many more items it would take now. */
   readonly capacity: number
   readonly length: number
+  readonly report: HandlerReport
   /** Whether the item's caller has items of normal priority queued. */
   hasCaller(item: WorkItem): boolean
   replyAttributes(type: string): AttributeSet
@@ -169,6 +171,18 @@ export class SlotOffers {
     for (const queue of queues.toSorted((a, b) => b.capacity - a.capacity)) this.offer(queue)
   }
 
+  /** Answers a query with the sum of the local instances' queues, at the pace of the slowest. */
+  report(call: ServedCall, queues: readonly OfferingQueue[]): void {
+    try {
+      if (!call.stream) throw new MeshError('ERR_MALFORMED', 'A query must ask for a stream.')
+      if (queues.length === 0) throw new MeshError('ERR_STOPPED', `Agent "${call.target}" takes no such jobs here.`)
+      call.part(queues[0]!.replyAttributes(call.message.type), queues.map(({ report }) => report).reduce(sumOf))
+      call.end()
+    } catch (error) {
+      call.fail(error)
+    }
+  }
+
   /** Offers the queue's capacity. Call it whenever that may have grown. */
   offer(queue: OfferingQueue): void {
     while (queue.reservations.length > 0) {
@@ -250,6 +264,12 @@ export function flowOf({ peer, target, message }: WorkItem): string {
   const urgency = urgencyOf(message)
   // A leader of an earlier release answers one offer with both low and normal jobs.
   return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
+}
+
+function sumOf(a: HandlerReport, b: HandlerReport): HandlerReport {
+  const run = (a.run ?? -1) > (b.run ?? -1) ? a.run : b.run
+  const slots = Math.min(Number.MAX_SAFE_INTEGER, a.slots + b.slots)
+  return { held: a.held + b.held, slots, ...(run !== undefined && { run }), block: Math.max(a.block, b.block) }
 }
 
 /** Items that cannot move may keep the queue filled for good. They must not starve the items that wait elsewhere. */

@@ -2,6 +2,7 @@
 
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { QUERY_INSTANCE } from '../../../protocols/jobs/handler-report.ts'
 import type { HandlerKind } from '../../../protocols/jobs/operations.ts'
 import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
@@ -184,16 +185,18 @@ export class AgentRegistry {
   }
 
   readonly serve = (call: ServedCall): void => {
-    const reserves = call.instance === RESERVATION_INSTANCE
-    const action = reserves && call.message.routing?.pattern === 'point-to-point' ? 'send' : 'request'
+    // Reservations and queries are judged like the items for which they stand.
+    const standsIn = call.instance === RESERVATION_INSTANCE || call.instance === QUERY_INSTANCE
+    const action = standsIn && call.message.routing?.pattern === 'point-to-point' ? 'send' : 'request'
     const { gate, offers } = this.#components
     if (gate.defers(action, call, this.serve)) return
     // A leader reserves for the jobs of many submitters. Each job is judged when it arrives.
-    const isLeader = reserves && call.message.guarantee?.job !== undefined
+    const isLeader = standsIn && call.message.guarantee?.job !== undefined
     const refusal =
       (isLeader ? gate.leaderRefusal(call.peer) : this.#refusal(action, call)) ?? (call.message as WireMessage).refusal
     if (refusal !== undefined) call.fail(refusal)
-    else if (reserves) this.#reserve(call)
+    else if (call.instance === QUERY_INSTANCE) offers.report(call, this.#queuesFor(call))
+    else if (standsIn) this.#reserve(call)
     else if (!offers.intercept(call)) this.#serve(call)
   }
 

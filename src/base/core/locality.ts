@@ -42,7 +42,7 @@ export const LAN_MS = 5
 /** The least distance to a node that is labelled with another region. */
 const OTHER_REGION_MS = 10
 /** The least wait that justifies leaving the LAN or the region. Shorter queues come and go by themselves. */
-const MIN_SPILL_MS = 50
+export const MIN_SPILL_MS = 50
 /** Distances within this factor count as equal. */
 const SIMILAR = 1.5
 

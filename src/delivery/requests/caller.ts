@@ -340,6 +340,7 @@ export class Caller {
     const { peer } = member.target.locality
     const { router, links, self, serve, foreign } = this.#components
     router.began(member, type)
+    this.#components.queries.sent(template, member, true)
     if (member.target.timeoutCircuits?.size)
       router.timeouts.of(member.target, timedCallOf(request))?.enter(links.iteration.monotonic)
     if (request.options.stage !== undefined) this.#router.stageSentTo(request, member)

@@ -64,7 +64,7 @@ export class AtMostOnce {
       this.#awaitsReturn(template, overrides)
     const member = mustWait
       ? undefined
-      : router.choose(template.name, undefined, links.iteration.monotonic, constraints)
+      : router.choose(template.name, template.attributes.type, links.iteration.monotonic, constraints, false)
     // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
     if (member === undefined) {
@@ -79,6 +79,7 @@ export class AtMostOnce {
       pointToPoint.paused.waitFor(peer, template.flow, template.attributes) ??
       (ordered ? order.whenWritable() : undefined)
     if (wait !== undefined) return this.#postAfter(wait, peer, template, kept(), overrides, deadlines)
+    this.#components.queries.sent(template, member, false)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
     const outside = foreign.at(peer)

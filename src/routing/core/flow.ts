@@ -3,6 +3,7 @@
 import type { OrderMark } from './order-mark.ts'
 import { OutlierDetector } from './outlier-detector.ts'
 import { Throttle, type ThrottleSettings } from './throttle.ts'
+import type { WaitEstimator } from './wait-estimator.ts'
 import { type Waiter, WaitQueue } from './wait-queue.ts'
 
 /** Types tracked separately per agent name. Further types share one flow. */
@@ -17,6 +18,8 @@ export class Flow {
   readonly outliers = new OutlierDetector<object>()
   /** The ticket of the latest waiter. */
   tickets = 0
+  /** The near peer whose wait decided the latest choice, if a farther one could have taken the item. */
+  preferred: string | undefined
 
   constructor(index: number) {
     this.index = index
@@ -36,6 +39,8 @@ export type Defer = (callback: () => void) => void
 export class TargetFlow {
   readonly throttle: Throttle
   order: OrderMark | undefined
+  /** Only at a target that is preferred to a farther one. */
+  estimator: WaitEstimator | undefined
   /** Until this monotonic time, the worker counts as having only stuck handlers in its slots. */
   hungUntil = 0
   /** Callers that need this target. */

@@ -60,6 +60,17 @@ function pick(
   return member !== undefined && fits(member, constraints) ? member : undefined
 }
 
+/** Tests for the members that must not replace a choice. Undefined if any may. */
+export function unwantedBy(constraints: RouteConstraints | undefined): Avoided | undefined {
+  return (
+    constraints &&
+    ((member) =>
+      !allows(member, constraints) ||
+      member === constraints.avoid ||
+      constraints.full?.(member.target.locality.peer) === true)
+  )
+}
+
 /** The only target that satisfies the constraints. Undefined if several can, or it is unknown. */
 export function only(group: TargetGroup, constraints: RouteConstraints): Target | undefined {
   if (constraints.instance !== undefined) {

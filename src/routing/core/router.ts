@@ -14,9 +14,10 @@ import type { Defer } from './flow.ts'
 import type { CallOutcome } from './outcome.ts'
 import type { EjectionEvent, OutlierDetector, Party } from './outlier-detector.ts'
 import { RandomIntegers } from './random-integers.ts'
-import { allows, choose, fits, isPinned, only, type RouteConstraints } from './route-constraints.ts'
+import { allows, choose, fits, isPinned, only, type RouteConstraints, unwantedBy } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
 import { ANY_INSTANCE, admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
+import { Throttle } from './throttle.ts'
 import { type TimedCall, TimeoutCircuits } from './timeout-circuits.ts'
 import type { Waiter, WaitQueue } from './wait-queue.ts'
 
@@ -378,10 +379,16 @@ export class Router {
    * Chooses a member. Returns undefined if the name is unknown, no member matches, all circuits are open or all are at
    * their concurrency limit (see `throttled` and `wait`). A choice counts as a probe of a half-open circuit.
    *
-   * Pass `type` for calls reported through `began` and `ended`. Omit it for unacknowledged messages, which are not
-   * limited.
+   * Calls that are reported through `began` and `ended` are limited, and unacknowledged messages are not. Without a
+   * `type`, neither a limit nor a predicted wait applies.
    */
-  choose(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): Member | undefined {
+  choose(
+    name: string,
+    type: string | undefined,
+    now: number,
+    constraints?: RouteConstraints,
+    isLimited = true
+  ): Member | undefined {
     const group = this.#lookUp(name)
     if (group === undefined) return undefined
     this.#now = now
@@ -389,7 +396,9 @@ export class Router {
       group.isUsed = true
       this.#used.push(group)
     }
-    const member = choose(group, now, constraints, type === undefined ? undefined : group.flows.of(type))
+    let member = choose(group, now, constraints, type === undefined || !isLimited ? undefined : group.flows.of(type))
+    if (member !== undefined && type !== undefined && group.isWide && !isPinned(constraints))
+      member = group.spill(member, now, group.flows.of(type), isLimited, unwantedBy(constraints))
     member?.target.circuit?.enter(now)
     return member
   }
@@ -431,6 +440,8 @@ export class Router {
    */
   answered(member: Member, type: string, now: number): void {
     this.#released(member.target, type, 'success', now)
+    member.streams ??= new Throttle(this.settings.throttle)
+    member.streams.began(now)
     this.report(member, 'success', now)
   }
 
@@ -444,7 +455,8 @@ export class Router {
     cause?: unknown
   ): void {
     if (member.inFlight > 0) member.inFlight--
-    if (type !== undefined) this.#released(member.target, type, outcome, now)
+    if (type === undefined) member.streams?.ended(now, 'answered')
+    else this.#released(member.target, type, outcome, now)
     this.report(member, outcome, now, began, cause)
   }
 

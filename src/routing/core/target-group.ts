@@ -2,12 +2,14 @@
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
-import { LAN_MS, type Locality } from '../../base/core/locality.ts'
+import { isNearer, LAN_MS, type Locality, MIN_SPILL_MS, spillDelay } from '../../base/core/locality.ts'
 import { bandsOf, type Topology } from './bands.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
 import { type Flow, Flows, TargetFlow } from './flow.ts'
 import type { RandomIntegers } from './random-integers.ts'
 import type { RoutingSettings } from './settings.ts'
+import type { Throttle } from './throttle.ts'
+import { WaitEstimator } from './wait-estimator.ts'
 
 /** The placeholder instance of a node found through the directory. That node picks the real one. */
 export const ANY_INSTANCE = '*'
@@ -51,6 +53,8 @@ export interface Member {
   readonly listed: boolean
   /** This node's unanswered calls to it. */
   inFlight: number
+  /** Times its streams from their first reply to their end. Its limit is not used. */
+  streams: Throttle | undefined
   /** It is back after its node had left the view, so that process never died. */
   rejoined: boolean
   /** Its node has announced that it takes no more items, as at the start of a drain. */
@@ -91,6 +95,8 @@ export class TargetGroup {
   /** See `Bands`. They hold for this version of the topology, which is -1 after the members have changed. */
   #bands: readonly (readonly Member[])[] = []
   #unmeasured = -1
+  /** The distance of the last band. */
+  #farthest = 0
   #version = -1
   #choices = 0
   readonly #topology: Topology
@@ -150,10 +156,16 @@ export class TargetGroup {
     return this.#bands
   }
 
+  /** Whether some members are preferred to others that are beyond the LAN. */
+  get isWide(): boolean {
+    return this.bands.length > 1 && isNearer(LAN_MS, this.#farthest)
+  }
+
   #regroup(): void {
     const { bands, unmeasured } = bandsOf(this.#listed, this.#topology.isWide)
     this.#bands = bands
     this.#unmeasured = unmeasured
+    this.#farthest = bands.length > 1 ? distanceOf(bands.at(-1)![0]!) : 0
     this.#version = this.#topology.version
   }
 
@@ -188,6 +200,7 @@ export class TargetGroup {
       coordinated,
       listed,
       inFlight: 0,
+      streams: undefined,
       rejoined: false,
       withdrawn: false,
       operations: undefined,
@@ -233,11 +246,29 @@ export class TargetGroup {
   }
 
   /**
+   * Reconsiders the choice of `near`. A member is drawn from the whole pool, as if there were no distances, and replaces
+   * `near` if the predicted wait there is longer than the detour. If that wait is unknown, only labels keep the item near.
+   */
+  spill(near: Member, now: number, flow: Flow, isLimited: boolean, avoid?: Avoided): Member {
+    const { target } = near
+    flow.preferred = isNearer(distanceOf(near), this.#farthest) ? target.locality.peer : undefined
+    if (flow.preferred === undefined) return near
+    const wait = (flowAt(target, flow, this.#settings).estimator ??= new WaitEstimator()).wait(now)
+    if (wait !== undefined && wait < MIN_SPILL_MS) return near
+    const isAvoided = (member: Member): boolean =>
+      avoid?.(member) === true || (wait === undefined && member.target.locality.tier > target.locality.tier)
+    const other = this.#draw(this.#listed, now, isLimited ? flow : undefined, isAvoided) ?? near
+    return wait === undefined || wait > spillDelay(distanceOf(near), distanceOf(other)) ? other : near
+  }
+
+  /**
    * Whether a farther member beats a busy near one. Load and calls in flight say little about the wait, so beyond the LAN
-   * the near member's observed latency decides, if there is one.
+   * the near member's observed latency decides, if there is one. A stream suffers from the load for as long as it lasts.
    */
   #isSooner(far: Member, near: Member, now: number, flow: Flow | undefined): boolean {
-    const latency = flow && near.target.flows[flow.index]?.throttle.latency(now)
+    const firstReply = flow && near.target.flows[flow.index]?.throttle.latency(now)
+    const streaming = near.streams?.inFlight ? near.streams.latency(now) : undefined
+    const latency = firstReply === undefined ? undefined : firstReply + (streaming ?? 0)
     const roundTrip = this.#roundTrip(far)
     if (latency !== undefined && roundTrip > this.#roundTrip(near) + LAN_MS) {
       if (latency <= roundTrip) return false
@@ -317,6 +348,11 @@ export class TargetGroup {
     for (const member of members) if (callable(member, now, flow, avoid) && k-- === 0) return member
     return undefined
   }
+}
+
+/** An unmeasured member may be near. */
+function distanceOf({ target }: Member): number {
+  return target.locality.distance ?? LAN_MS
 }
 
 /** The calls that a new one would share the member with, scaled by load as in an M/M/1 queue. */

@@ -67,6 +67,22 @@ describe('Router, by distance', () => {
     assert.deepEqual([shares(100), shares(200)], [{ near: 1 }, { far: 1 }])
   })
 
+  for (const [ms, expected] of [
+    [20, 'near'],
+    [5_000, 'far']
+  ] as const) {
+    it(`chooses the ${expected} host if the near one is saturated and its streams last ${ms} ms`, () => {
+      const { router, choose, shares } = poolOf({ near: 0.3, far: 160 })
+      const member = choose()
+      router.began(member, 'job')
+      router.answered(member, 'job', 1)
+      if (expected === 'near') router.ended(member, undefined, 'success', ms)
+      assert.deepEqual(shares(5_000), { near: 1 })
+      router.locate(unlabelled('near')).load = 1
+      assert.deepEqual(shares(5_000), { [expected]: 1 })
+    })
+  }
+
   it('gives the distances in its explanation', () => {
     const { candidates } = poolOf({ far: 160, unknown: undefined, near: 0.3 }).router.explain('worker', 0)
     assert.deepEqual(

@@ -32,9 +32,10 @@ export class AttemptSender<S extends PendingSend> {
 
   /** Begins an attempt at `member`. `end` must follow. */
   bind(send: S, member: Member, listener: AttemptListener<S>): Attempt<S> {
-    const { router, pools, links, limits } = this.#components
+    const { router, pools, queries, links, limits } = this.#components
     const suspect = send.setbacks?.charges.isSuspect(limits.maxCrashes) === true
     router.began(member, limitTypeOf(send.template), 'message')
+    queries.sent(send.template, member, send.template.acknowledged)
     return new Attempt(send, member, suspect, pools.sent(send, member), links.iteration.monotonic, listener, this)
   }
 

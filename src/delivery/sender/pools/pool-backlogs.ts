@@ -1,6 +1,5 @@
 /** The sender's side of pool balancing: holds returned items until a worker offers a slot. */
 
-import type { AttributeSet } from '../../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import {
   MAX_SLOTS,
@@ -23,6 +22,7 @@ import type { Resolver } from '../../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
 import {
+  addressedTo,
   flowKeyOf,
   hasFailed,
   isReplicated,
@@ -205,6 +205,7 @@ class Entry implements BacklogEntry {
 }
 
 const UNUSED = new MeshError('ERR_ABORTED', 'The reservation is no longer needed.')
+const reservationTemplate = addressedTo(RESERVATION_INSTANCE)
 
 /** The backlog of one sender in a flow, and its reservations. It exists while the backlog is not empty. */
 class PoolBacklog {
@@ -516,19 +517,4 @@ function memberFor(target: Target, constraints: RouteConstraints | undefined): M
   return target.members.find(
     (member) => (member.listed || constraints?.peer !== undefined) && allows(member, constraints)
   )
-}
-
-/** Links intern attribute sets by identity, so each template has one reservation template. */
-const reservationTemplates = new WeakMap<Template, Template>()
-
-/** A reservation has its item's attributes and protection, so the worker judges both by the same rules. */
-function reservationTemplate(template: Template): Template {
-  let derived = reservationTemplates.get(template)
-  if (derived === undefined) {
-    const routing = { ...template.attributes.routing, instance: RESERVATION_INSTANCE }
-    const attributes: AttributeSet = { ...template.attributes, routing, datacontenttype: undefined }
-    derived = { ...template, attributes }
-    reservationTemplates.set(template, derived)
-  }
-  return derived
 }

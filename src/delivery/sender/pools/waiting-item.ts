@@ -65,3 +65,20 @@ export function urgencyRankOf({ attributes }: Template): number {
 export function flowKeyOf({ attributes, flow }: Template): string {
   return `${attributes.guarantee?.job === undefined ? attributes.routing?.pattern : 'job'}\0${flow}`
 }
+
+/**
+ * Derives the templates of reservations or queries. They have their item's attributes and protection, so the worker judges
+ * both by the same rules. The results are cached, because links intern attribute sets by identity.
+ */
+export function addressedTo(instance: string): (template: Template) => Template {
+  const cache = new WeakMap<Template, Template>()
+  return (template) => {
+    let derived = cache.get(template)
+    if (derived === undefined) {
+      const routing = { ...template.attributes.routing, instance }
+      derived = { ...template, attributes: { ...template.attributes, routing, datacontenttype: undefined } }
+      cache.set(template, derived)
+    }
+    return derived
+  }
+}

@@ -23,6 +23,7 @@ import type { ForeignTable } from '../../../routing/foreign-hosts.ts'
 import type { Resolver } from '../../../routing/resolver.ts'
 import type { PathMonitor } from '../../../selection/path-monitor.ts'
 import type { Tracer } from '../../../telemetry/types.ts'
+import type { HandlerQueries } from '../pools/handler-queries.ts'
 import type { PoolBacklogs } from '../pools/pool-backlogs.ts'
 import type { StalledItems } from '../pools/stalled-items.ts'
 
@@ -34,6 +35,7 @@ export interface SendingComponents {
   router: Router
   resolver: Resolver
   pools: PoolBacklogs
+  queries: HandlerQueries
   stalls: StalledItems
   limits: Limits
   random: () => number

@@ -100,6 +100,8 @@ interface Vacancy {
 
 /** How often a member is asked what it holds. This frame is unrelated to the probes of a failing pool. */
 const QUERY_INTERVAL_MS = 5_000
+/** Near members get at least one part in this many of the backlog at a time, however many members are distant. */
+const MAX_NEAR_SPLIT = 4
 const NEVER = Number.POSITIVE_INFINITY
 const NO_MEMBERS: ReadonlySet<never> = new Set()
 /** A member's last report can arrive after the news that it has left. */
@@ -608,7 +610,8 @@ export class QueueGroup implements Consumer {
     const members = this.#eligible(avoid)
     if (this.waiting > 0 && this.isProbing(now)) this.#probePools(members, now)
     const distant = this.#distant(members, now)
-    const share = Math.ceil(this.waiting / (members.length - distant.size))
+    // Idle loops do not show that a member has CPU time, so near members must ask again for the shares of distant ones.
+    const share = Math.ceil(this.waiting / Math.min(members.length, MAX_NEAR_SPLIT * (members.length - distant.size)))
     for (const member of members) {
       // Its own lane has the work items that other members have failed or declined.
       const allowed = distant.has(member) ? Math.min(share, this.#backlog.lengthOf(member.key)) : share
