@@ -21,9 +21,9 @@ export const { encode: encodeWaits, decode: decodeWaits } = b.codecOf(b.array(WA
 export function encodeNews(news: readonly JobNews[]): Uint8Array {
   const out = new ByteWriter(128 * news.length + 16).number(news.length)
   let last: JobNews['parts'][number] | undefined
-  for (const { position, parts } of news) {
-    out.number(position).number(parts[0]?.sequence ?? 0)
-    out.number(parts.length)
+  for (const { position, isFinished, parts } of news) {
+    out.number(position).number(Number(isFinished))
+    out.number(parts[0]?.sequence ?? 0).number(parts.length)
     for (const part of parts) {
       if (part.attempt === last?.attempt && part.step === last.step) out.number(0)
       else out.number(part.attempt + 1).text(part.step ?? '')
@@ -41,6 +41,7 @@ export function decodeNews(bytes: Uint8Array): JobNews[] {
   let step: string | undefined
   for (let count = input.number(MAX_WAITS); count > 0; count--) {
     const position = input.number(MAX_WAITS - 1)
+    const isFinished = input.number(1) === 1
     const parts: JobNews['parts'][number][] = []
     for (let sequence = input.number(), left = input.number(input.left); left > 0; left--, sequence++) {
       const label = input.number()
@@ -51,7 +52,7 @@ export function decodeNews(bytes: Uint8Array): JobNews[] {
       const code = readCode(input)
       parts.push({ sequence, attempt, step, code, data: readDataOf(input, code) })
     }
-    news.push({ position, parts })
+    news.push({ position, isFinished, parts })
   }
   input.end()
   return news

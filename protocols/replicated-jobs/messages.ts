@@ -997,6 +997,7 @@ export interface PollReply {
 /** A job of a `follow` call that has news. Its parts are consecutive. Without any, the client has to poll. */
 export interface JobNews extends Pick<PollReply, 'parts'> {
   readonly position: number
+  readonly isFinished: boolean
 }
 
 export interface ListReply {

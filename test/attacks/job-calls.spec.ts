@@ -135,7 +135,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     const news = decodeNews((await call({ op: 'follow' }, encodeWaits(waits))) as Uint8Array)
     assert.deepEqual(
       news,
-      [0, 1].map((position) => ({ position, parts: [] }))
+      [0, 1].map((position) => ({ position, isFinished: false, parts: [] }))
     )
   })
 

@@ -296,7 +296,13 @@ export const jobs: readonly Target[] = [
     name: 'job news',
     read: decodeNews,
     inputs: [
-      encodeNews([{ position: 1, parts: [1, 2].map((sequence) => ({ ...value, sequence, attempt: 1, step: 'a' })) }])
+      encodeNews([
+        {
+          position: 1,
+          isFinished: true,
+          parts: [1, 2].map((sequence) => ({ ...value, sequence, attempt: 1, step: 'a' }))
+        }
+      ])
     ]
   }),
   target({ name: 'job prefix index', read: usePrefixIndex, inputs: [smallPrefixIndex().encode()] }),

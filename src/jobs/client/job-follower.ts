@@ -14,7 +14,7 @@ const UNSUPPORTED_MS = 60_000
 export interface Followed extends Wait, Pick<Actor, 'noAdmin'> {
   isWanted(): boolean
   /** Without parts, the caller has to poll: its job has other news or none, or no other job shares its call. */
-  resolve(parts: PollReply['parts']): void
+  resolve(parts: PollReply['parts'], isFinished?: boolean): void
 }
 
 const NO_PARTS: PollReply['parts'] = []
@@ -57,8 +57,8 @@ export class JobFollower {
       const news = await this.#call(waiting)
       if (news.length === 0) break
       const left: (Followed | undefined)[] = waiting
-      for (const { position, parts } of news) {
-        left[position]?.resolve(parts)
+      for (const { position, isFinished, parts } of news) {
+        left[position]?.resolve(parts, isFinished)
         left[position] = undefined
       }
       const rest = left.filter((job) => job !== undefined)

@@ -11,7 +11,7 @@ import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import { isFinished, SKIP_PROGRESS, seenOf } from '../records.ts'
-import { JobFollower } from './job-follower.ts'
+import { type Followed, JobFollower } from './job-follower.ts'
 
 export type PollCall = Extract<Call, { op: 'poll' }>
 
@@ -90,8 +90,9 @@ export class JobPoller {
   ): Promise<PollReply> {
     const { agent, id, after, seen, caller, noAdmin } = call
     return new Promise((settle) => {
-      const resolve = (parts: PollReply['parts']): void =>
-        settle(parts.length === 0 ? poll() : { record, parts, last: parts.at(-1)!.sequence })
+      // A reply that lacks its `last` part makes the caller poll, which a finished job needs for its record.
+      const resolve: Followed['resolve'] = (parts, isFinished) =>
+        settle(parts.length === 0 ? poll() : { record, parts, last: isFinished ? Infinity : parts.at(-1)!.sequence })
       this.#follower.add({ agent, id, after: after!, seen: seen!, caller, noAdmin, isWanted, resolve })
     })
   }

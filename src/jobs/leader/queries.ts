@@ -200,7 +200,7 @@ export class Queries {
     return checks.flatMap(({ hasNews }, position) => (hasNews() ? position : []))
   }
 
-  /** Like `wait`, but the reply has the parts of each job whose only news they are, if they are at hand. */
+  /** Like `wait`, but the reply has the new parts of each job, if they are at hand. */
   async follow(peer: string, call: CallOf<'follow'>, body: Uint8Array): Promise<Uint8Array> {
     const { state, replica, confirm, checkLeading } = this.#components
     const waits = decodeWaits(body)
@@ -217,9 +217,11 @@ export class Queries {
       const wait = waits[position]!
       const rights = rightsOf(wait)
       const isAllowed = row !== NONE && (rights.allowsAll || (await rights.allows(row)))
-      const isSame = isAllowed && state.table.rows.sequence[row] === sequence && !state.table.isFinished(row)
-      const hasOnlyParts = isSame && seenOf(this.#statusOf(row)) === wait.seen
-      news.push({ position, parts: hasOnlyParts ? recentParts(state, row, wait) : [] })
+      const isSame = isAllowed && state.table.rows.sequence[row] === sequence
+      const isFinished = isSame && state.table.isFinished(row)
+      // A client reports any other new state before the parts.
+      const partsAreNext = isFinished || (isSame && seenOf(this.#statusOf(row)) === wait.seen)
+      news.push({ position, isFinished, parts: partsAreNext ? recentParts(state, row, wait) : [] })
     }
     return encodeNews(news)
   }

@@ -29,6 +29,7 @@ export interface Row extends Record<Way, Attempt | typeof NONE> {
 /** Only nodes make these calls to each other, so the named tests make them on a raw link. */
 export const BETWEEN_NODES: Partial<Record<Operation, string>> = {
   'jobs report': 'test/attacks/job-calls.spec.ts',
+  'jobs follow': 'test/attacks/job-calls.spec.ts',
   'jobs steps': 'test/attacks/job-calls.spec.ts',
   'jobs inbox': 'test/attacks/job-calls.spec.ts',
   'jobs notified': 'test/attacks/job-calls.spec.ts',
