@@ -191,3 +191,53 @@ describe('the worker for an at-most-once message, simulated', () => {
     assertSpread((await pool.load(1, 80)).counts, 80)
   })
 })
+
+describe('request handlers without a concurrency limit', () => {
+  /** Offers 10 calls a second for 15 s to one near and three far workers. `duration` is given the worker and the time. */
+  async function offer(kind: 'request' | 'stream', duration: (worker: number, now: number) => number) {
+    const nodes = [0, 1, 2, 3, 4].map(() => ({ logger: false as const }))
+    await using mesh = await createMesh({ nodes, latency: [0.1, 1] })
+    const calls = [0, 0, 0, 0]
+    for (const i of calls.keys()) {
+      if (i > 0) mesh.setLink(i + 1, FAR)
+      const ask = (): Promise<void> => {
+        calls[i]!++
+        return mesh.sleep(duration(i, mesh.now))
+      }
+      const stream = async function* () {
+        yield await ask()
+      }
+      ;(await mesh.nodes[i + 1]!.agent('model')).handle('ask', kind === 'stream' ? stream : ask)
+    }
+    const caller = await mesh.nodes[0]!.agent('caller')
+    await mesh.advance(20_000)
+    const times: number[] = []
+    for (let n = 0; n < 150; n++) {
+      const [from, options] = [mesh.now, { type: 'ask' }]
+      const call =
+        kind === 'stream' ? Array.fromAsync(caller.stream('model', 0, options)) : caller.request('model', 0, options)
+      call.then(() => times.push(mesh.now - from)).catch(() => {})
+      await mesh.advance(100)
+    }
+    await mesh.advance(6_000)
+    return { near: calls[0]!, times }
+  }
+
+  for (const kind of ['request', 'stream'] as const) {
+    it(`spill the ${kind}s that queue behind the near one`, async () => {
+      const freeAt = [0, 0, 0, 0]
+      const { near, times } = await offer(kind, (i, now) => (freeAt[i] = Math.max(freeAt[i]!, now) + 200) - now)
+      assert.equal(times.length, 150)
+      assert.ok(Math.max(...times) < 1_500 && near > 40, `${near} stayed near, and one took ${Math.max(...times)} ms`)
+    })
+
+    it(`keep slow ${kind}s near while they overlap freely`, async () => {
+      let n = 0
+      assert.ok((await offer(kind, () => 600 + ((n++ * 137) % 400))).near >= 135)
+    })
+
+    it(`send few ${kind}s to a near one that hangs`, async () => {
+      assert.ok((await offer(kind, (i) => (i === 0 ? 3_600_000 : 10))).near < 45)
+    })
+  }
+})

@@ -37,6 +37,8 @@ export type Defer = (callback: () => void) => void
 
 /** A flow's state at one target. */
 export class TargetFlow {
+  /** Its latest call was a request or a stream, and not a message. */
+  hasRequests = false
   readonly throttle: Throttle
   order: OrderMark | undefined
   /** Only at a target that is preferred to a farther one. */

@@ -429,7 +429,9 @@ export class Router {
   began(member: Member, type: string, kind: 'request' | 'message' = 'request'): void {
     member.inFlight++
     const { target } = member
-    const { throttle } = flowAt(target, target.group.flows.of(type), this.settings)
+    const there = flowAt(target, target.group.flows.of(type), this.settings)
+    const { throttle } = there
+    there.hasRequests = kind === 'request'
     throttle.roundTrip = kind === 'message' && target.group.targets.size === 1 ? (target.locality.rtt ?? 0) : 0
     throttle.began(this.#now)
   }

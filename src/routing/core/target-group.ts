@@ -240,7 +240,7 @@ export class TargetGroup {
       const member = explored ?? this.#draw(bands[index]!, now, flow, avoid)
       if (member === undefined) continue
       if (best === undefined || this.#isSooner(member, best, now, flow)) best = member
-      if (!this.busy(member)) break
+      if (index + 1 === bands.length || (!this.busy(member) && queueingAt(member, now, flow) < MIN_SPILL_MS)) break
     }
     return best
   }
@@ -262,10 +262,14 @@ export class TargetGroup {
   }
 
   /**
-   * Whether a farther member beats a busy near one. Load and calls in flight say little about the wait, so beyond the LAN
+   * Whether a farther member beats a busy or slowed near one. Load and calls in flight say little about the wait, so beyond the LAN
    * the near member's observed latency decides, if there is one. A stream suffers from the load for as long as it lasts.
    */
   #isSooner(far: Member, near: Member, now: number, flow: Flow | undefined): boolean {
+    if (!this.busy(near)) {
+      const detour = spillDelay(distanceOf(near), distanceOf(far))
+      return !this.busy(far) && queueingAt(near, now, flow) > queueingAt(far, now, flow) + detour
+    }
     const firstReply = flow && near.target.flows[flow.index]?.throttle.latency(now)
     const streaming = near.streams?.inFlight ? near.streams.latency(now) : undefined
     const latency = firstReply === undefined ? undefined : firstReply + (streaming ?? 0)
@@ -353,6 +357,15 @@ export class TargetGroup {
 /** An unmeasured member may be near. */
 function distanceOf({ target }: Member): number {
   return target.locality.distance ?? LAN_MS
+}
+
+/**
+ * A request handler starts many calls at once by default. If they then queue for something behind it, such as a model,
+ * only their latency shows that. A worker returns the messages that it cannot start.
+ */
+function queueingAt({ target }: Member, now: number, flow: Flow | undefined): number {
+  const there = flow && target.flows[flow.index]
+  return there?.hasRequests ? there.throttle.queueing(now) : 0
 }
 
 /** The calls that a new one would share the member with, scaled by load as in an M/M/1 queue. */

@@ -28,6 +28,10 @@ export const THROTTLE_DEFAULTS = {
 
 const INITIAL_CAPACITY = 16
 const LATENCY_GAIN = 1 / 8
+/** Calls differ in length, so only latency beyond this multiple of the usual one counts as queueing. */
+const LATENCY_MARGIN = 1.5
+/** Stands in for the usual latency until the first answer, in ms. */
+const ASSUMED_LATENCY_MS = 1_000
 
 /**
  * Follows TCP Vegas (Brakmo and Peterson, 1995), as in Netflix's `VegasLimit`. The estimated queue is limit × (1 −
@@ -61,6 +65,9 @@ export class Throttle {
   #first = 0
   /** The moving average of the latency in ms, or -1 before the first answer. */
   #latency = -1
+  /** The same for the first answer of each busy period, which has had no queue before it. */
+  #unloaded = -1
+  #isFirstAnswer = false
   // The current window.
   #since = 0
   #succeeded = 0
@@ -93,6 +100,12 @@ export class Throttle {
     return ms < 0 ? undefined : ms
   }
 
+  /** How much longer calls take than they would at an idle target, in ms. */
+  queueing(now: number): number {
+    const unloaded = this.#unloaded < 0 ? ASSUMED_LATENCY_MS : this.#unloaded
+    return this.inFlight === 0 ? 0 : Math.max(0, this.latency(now)! - LATENCY_MARGIN * unloaded)
+  }
+
   /**
    * The target has asked for calls, which raise the number in flight to `inFlight` regardless of the limit. Unless they
    * are allowed too, no completion would free a slot for the callers that wait.
@@ -106,6 +119,7 @@ export class Throttle {
     if (this.inFlight === this.#begun.length) this.#grow()
     this.#begun[(this.#first + this.inFlight) & (this.#begun.length - 1)] = now
     if (this.inFlight === 0 && this.#succeeded + this.#errors === 0) this.#since = now
+    this.#isFirstAnswer ||= this.inFlight === 0
     if (++this.inFlight > this.#peakInFlight) this.#peakInFlight = this.inFlight
   }
 
@@ -121,7 +135,9 @@ export class Throttle {
     else {
       this.#succeeded++
       this.#time += took
-      this.#latency = this.#latency < 0 ? took : this.#latency + LATENCY_GAIN * (took - this.#latency)
+      this.#latency = averaged(this.#latency, took)
+      this.#unloaded = Math.min(this.#latency, this.#isFirstAnswer ? averaged(this.#unloaded, took) : this.#unloaded)
+      this.#isFirstAnswer = false
     }
     const { samples, window } = this.#settings
     const ended = this.#succeeded + this.#errors
@@ -207,3 +223,7 @@ const QUEUE_RATIO = 0.75
 /** A slowdown by this factor triggers an early probe, after a minimum number of windows. */
 const PROBE_SLOWDOWN = 1.5
 const MIN_PROBE_WINDOWS = 5
+
+function averaged(average: number, sample: number): number {
+  return average < 0 ? sample : average + LATENCY_GAIN * (sample - average)
+}
