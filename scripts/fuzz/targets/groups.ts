@@ -209,7 +209,7 @@ export const groups: readonly Target[] = [
   }),
   target({
     name: 'voter report',
-    read: (input) => parseVoterReport(unpack(input)),
+    read: (input): unknown => parseVoterReport(unpack(input)),
     write: (report) => pack(report),
     values: [
       { state: 'following', commit: 9, applied: 7, voters: ['a', 'b', 'c'], outgoing: ['a'] },

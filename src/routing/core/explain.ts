@@ -72,7 +72,10 @@ function reason(group: TargetGroup, member: Member, chosen: Member | undefined, 
     return group.busy(member) ? `${place}, lowest cost among busy instances` : `${place}, nearest free instance`
   if (chosen === undefined) return 'does not match the target'
   const bandOf = (one: Member): number => group.bands.findIndex((band) => band.includes(one))
-  if (bandOf(member) > bandOf(chosen)) return `farther away than the chosen one (${placeOf(chosen.target.locality)})`
+  if (bandOf(member) > bandOf(chosen))
+    return isMeasured(locality) && locality.region === undefined
+      ? `${place}, farther than the chosen one`
+      : `farther away than the chosen one (${placeOf(chosen.target.locality)})`
   if (group.busy(member)) return `${place}, busy`
   if (bandOf(member) < bandOf(chosen) && chosen.target.locality.distance !== undefined)
     return `${place}, does not match the target`
@@ -81,7 +84,12 @@ function reason(group: TargetGroup, member: Member, chosen: Member | undefined, 
     : `${place}, not sampled this time`
 }
 
-function placeOf({ tier, distance }: Locality): string {
-  if (tier < 3 || distance === undefined) return TIER_NAMES[tier]
+function isMeasured(locality: Locality): locality is Locality & { distance: number } {
+  return locality.tier === 3 && locality.distance !== undefined
+}
+
+function placeOf(locality: Locality): string {
+  if (!isMeasured(locality)) return TIER_NAMES[locality.tier]
+  const { distance } = locality
   return distance <= LAN_MS ? 'same network' : `${Math.round(distance)} ms away`
 }
