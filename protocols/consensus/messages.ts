@@ -140,3 +140,8 @@ export interface GroupProgress {
   /** A change of members waits for voters that are catching up. */
   readonly catchingUp: boolean
 }
+
+/** Tells a voter that the caller hands it the lead for `term`, because the caller is `distance` ms from a majority. */
+export const HANDOVER = f.map({ term: f.count, distance: f.number(0) })
+
+export type HandoverNotice = Readonly<f.Infer<typeof HANDOVER>>

@@ -72,6 +72,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'rolling-update',
     'leader-placement',
     'leader-noise',
+    'leader-uplink',
     'linearizab',
     'total-order',
     'companion',

@@ -31,8 +31,8 @@ export type GroupEvent =
   | { kind: 'state-stalled'; group: string }
   /**
    * Emitted on each member once per term, when it learns the leader. The former leader adds `reason` if it has handed
-   * over because the new one is nearer to a majority.
+   * over because the new one is nearer to a majority, or because its own link was too slow.
    */
-  | { kind: 'consensus-leader'; group: string; term: number; leader: string; reason?: 'distance' }
+  | { kind: 'consensus-leader'; group: string; term: number; leader: string; reason?: 'distance' | 'congestion' }
   /** The voters or learners in this member's log have changed. */
   | { kind: 'consensus-members'; group: string; voters: readonly string[]; learners: readonly string[] }

@@ -12,8 +12,9 @@ export function reportChanges(group: string, replica: Replica, emit: (event: Gro
     if (leader !== undefined && term !== reportedTerm) {
       reportedTerm = term
       const { handover } = replica
-      const isNearer = handover?.reason === 'distance' && handover.term === term && handover.to === leader
-      emit({ kind: 'consensus-leader', group, term, leader, ...(isNearer && { reason: 'distance' }) })
+      const reason = handover?.term === term && handover.to === leader ? handover.reason : undefined
+      const isPlaced = reason === 'distance' || reason === 'congestion'
+      emit({ kind: 'consensus-leader', group, term, leader, ...(isPlaced && { reason }) })
     }
     const { voters, learners } = configuration
     if (replica.recovery === 'fenced') return

@@ -1,8 +1,9 @@
 /** Driver of `core/leader-placement.ts`: moves the lead of this node's groups to voters that are nearer to a majority. */
 
-import type { VoterReport } from '../../protocols/consensus/messages.ts'
+import type { HandoverNotice, VoterReport } from '../../protocols/consensus/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Bound } from '../base/core/round-trip.ts'
+import { withDeadline } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
 import type { Membership } from '../membership/types.ts'
@@ -19,6 +20,8 @@ export interface LeaderPlacerComponents<Group> {
   groups(): Group[]
   /** Collects the voters' reports. Never rejects. */
   ask(group: Group): Promise<ReadonlyMap<string, VoterReport>>
+  /** Sends the notice once. A successor that misses it keeps the lead however slow its link is. */
+  notify(group: Group, peer: string, handover: HandoverNotice): void
 }
 
 const CHECK_MS = 1_000
@@ -53,18 +56,26 @@ export class LeaderPlacer<Group extends { readonly replica: Replica | undefined 
    * The part of this node's report that is meant for a leader. The leader compares its lower bound with this upper
    * bound, so jitter counts against a handover.
    */
-  offer(group: Group, caller: string): Pick<VoterReport, 'distance' | 'chosenIn'> {
-    const { membership, ask } = this.#components
+  offer(group: Group, caller: string, notice?: HandoverNotice): Pick<VoterReport, 'distance' | 'chosenIn'> {
+    const { clock, membership, ask } = this.#components
     const { replica } = group
     if (replica === undefined) return {}
+    const placement = this.#placementOf(replica)
+    if (notice !== undefined) placement.notified(caller, notice)
     const { term, leader, configuration } = replica.status()
     // In a large mesh, followers are not connected to each other until one makes a call.
     if (membership.partial && caller === leader) void ask(group)
     const handover = replica.handover?.term === term ? replica.handover : undefined
-    const isOffered = handover?.reason !== 'resigned' && !replica.lacksSpace
+    const isOffered = handover?.reason !== 'resigned' && !replica.lacksSpace && placement.isOffered(clock.monotonic())
     const distance = isOffered ? this.#distance(configuration.voters, 'upper') : undefined
     const isChosen = handover?.reason === 'chosen' && handover.to === caller
     return { ...(distance !== undefined && { distance }), ...(isChosen && { chosenIn: term }) }
+  }
+
+  #placementOf(replica: Replica): LeaderPlacement {
+    let placement = this.#placements.get(replica)
+    if (placement === undefined) this.#placements.set(replica, (placement = new LeaderPlacement()))
+    return placement
   }
 
   /** Labels give a distance even without a connection, but an absent voter is no part of a majority. */
@@ -101,10 +112,12 @@ export class LeaderPlacer<Group extends { readonly replica: Replica | undefined 
       // Followers ask too, which keeps their distances to each other current.
       const distance = this.#distance(voters, 'lower')
       if (role !== 'leader') continue
-      const placement = this.#placements.get(replica) ?? new LeaderPlacement()
-      this.#placements.set(replica, placement)
+      const placement = this.#placementOf(replica)
       const isDue = placement.measured(clock.monotonic(), term, distance, this.#labelledDistance(voters))
       if (isDue && !this.#surveying.has(replica)) void this.#survey(group, replica, placement)
+      const { slowCommitMs } = placement
+      if (slowCommitMs !== undefined)
+        replica.onNextProposal = (committed) => void this.#sample(replica, committed, slowCommitMs).catch(ignoreRefusal)
       isConfirming ||= placement.isConfirming
     }
     this.#stall = 0
@@ -121,8 +134,23 @@ export class LeaderPlacer<Group extends { readonly replica: Replica | undefined 
     })
   }
 
+  async #sample(replica: Replica, committed: Promise<unknown>, slowCommitMs: number): Promise<void> {
+    const { clock } = this.#components
+    const isSlow = await withDeadline(committed, clock, { timeout: slowCommitMs }).then(
+      () => false,
+      (error: MeshError) => error.code === 'ERR_TIMEOUT' || Promise.reject(error)
+    )
+    const { role, commit, configuration, followers } = replica.status()
+    if (role !== 'leader' || replica.isTransferring || isJoint(configuration)) return
+    const voters = followers.filter(({ peer, state }) => state === 'replicate' && configuration.voters.includes(peer))
+    const matches = new Map(voters.map(({ peer, match }) => [peer, match]))
+    const isCongested = isSlow && replica.progress?.committing === true
+    const to = this.#placementOf(replica).sampled(clock.monotonic(), { isCongested, commit, matches })
+    if (to !== undefined) await replica.transfer(to, 'congestion')
+  }
+
   async #survey(group: Group, replica: Replica, placement: LeaderPlacement): Promise<void> {
-    const { self, clock, ask } = this.#components
+    const { self, clock, ask, notify } = this.#components
     const { term, commit } = replica.status()
     const stall = this.#stall
     this.#surveying.add(replica)
@@ -137,11 +165,18 @@ export class LeaderPlacer<Group extends { readonly replica: Replica | undefined 
         isCalm &&
         now.followers.some(({ peer, state, match }) => peer === to && state === 'replicate' && match >= commit)
       const to = placement.surveyed(clock.monotonic(), { reports, commit, stall, canTakeOver })
-      if (to !== undefined) await replica.transfer(to, 'distance')
+      if (to === undefined) return
+      notify(group, to, placement.notice)
+      await replica.transfer(to, 'distance')
     } catch (error) {
-      if (!(error instanceof MeshError)) throw error
+      ignoreRefusal(error)
     } finally {
       this.#surveying.delete(replica)
     }
   }
+}
+
+/** A proposal or transfer may fail at any time. The placement's backoff decides when to try again. */
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof MeshError)) throw error
 }

@@ -89,12 +89,18 @@ export class VoterSurvey {
     const serve = async (peer: string, call: ReportCall): Promise<VoterReport> => {
       const group = this.#groups.find(({ wire }) => wire === call.group)
       if (group === undefined || !components.admits(peer, group.rules)) return NO_REPLICA
-      const offer = this.placer.offer(group, peer)
+      const offer = this.placer.offer(group, peer, call.handover)
       return { ...reportOf(components.self, group), ...offer, ...(this.isStopping && { state: 'stopping' }) }
     }
     const limits = { messageBytes: 0, readTimeout: 10_000 }
     this.#channel = new CallChannel({ ...components, protocol: VOTER_CALLS, limits, serve })
-    this.placer = new LeaderPlacer({ ...components, groups: () => this.#groups, ask: (group) => this.#ask(group) })
+    this.placer = new LeaderPlacer({
+      ...components,
+      groups: () => this.#groups,
+      ask: (group) => this.#ask(group),
+      notify: ({ wire }, peer, handover) =>
+        void this.#channel.call(peer, { op: 'report', group: wire, handover }, undefined, ANSWER_MS).catch(() => {})
+    })
   }
 
   get #groups(): HeldGroup[] {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import type { NodeOptions } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { leaderOf, openGroups } from './fixtures.ts'
@@ -82,6 +83,22 @@ describe('the placement of a leader [slow]', () => {
     assert.equal(await group.leaderAfter(24_000), other)
     mesh.disk(target!).syncLatency = [1, 1]
     await mesh.advance(50_000)
+  })
+
+  it('leaves a near voter whose uplink is too slow for the writes, and loses none of them', async () => {
+    await using group = await groupOf([{}, {}, {}, {}], 3)
+    const { mesh, groups, first } = group
+    mesh.setLink(first, FAR)
+    const weak = await group.leaderAfter(60_000)
+    assert.notEqual(weak, first)
+    mesh.setLink(weak, { bandwidth: { up: 125_000, down: 12_500_000 } })
+    const writes: Promise<unknown>[] = []
+    while (writes.length < 250) {
+      writes.push(groups[3]!.propose('key', randomBytes(20_000)))
+      await mesh.advance(200)
+    }
+    assert.equal(await group.leaderAfter(0), 3 - first - weak)
+    await mesh.run(Promise.all(writes))
   })
 
   it('leaves a far voter in a sparse overlay', async () => {

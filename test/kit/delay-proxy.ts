@@ -8,7 +8,7 @@ const MAX_QUEUE_MS = 500
 export async function delayProxy(
   port: number,
   ms: number | (() => number),
-  bytesPerSecond = Number.POSITIVE_INFINITY
+  bytesPerSecond: number | (() => number) = Number.POSITIVE_INFINITY
 ): Promise<{ port: number } & Disposable> {
   const sockets = new Set<Socket>()
   const carry = (from: Socket, to: Socket): void => {
@@ -27,7 +27,8 @@ export async function delayProxy(
     }
     const add = (bytes?: Buffer): void => {
       const now = performance.now()
-      busyUntil = Math.max(busyUntil, now) + (1_000 * (bytes?.length ?? 0)) / bytesPerSecond
+      const rate = typeof bytesPerSecond === 'number' ? bytesPerSecond : bytesPerSecond()
+      busyUntil = Math.max(busyUntil, now) + (1_000 * (bytes?.length ?? 0)) / rate
       if (busyUntil - now >= MAX_QUEUE_MS) from.pause()
       const due = busyUntil + (typeof ms === 'number' ? ms : ms())
       if (queue.push({ due, bytes }) === 1) setTimeout(deliver, due - now)

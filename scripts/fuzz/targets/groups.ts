@@ -205,7 +205,10 @@ export const groups: readonly Target[] = [
   target({
     name: 'voter call',
     read: (input) => decodeCall(VOTER_CALLS, input),
-    inputs: [encodeCall({ op: 'report', group: 'jobs' })]
+    inputs: [
+      encodeCall({ op: 'report', group: 'jobs' }),
+      encodeCall({ op: 'report', group: 'jobs', handover: { term: 2, distance: 80.5 } })
+    ]
   }),
   target({
     name: 'voter report',

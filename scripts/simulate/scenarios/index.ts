@@ -7,6 +7,7 @@ import { consensus } from './consensus/consensus.ts'
 import { lateDisks } from './consensus/late-disks.ts'
 import { leaderNoise } from './consensus/leader-noise.ts'
 import { leaderPlacement } from './consensus/leader-placement.ts'
+import { leaderUplink } from './consensus/leader-uplink.ts'
 import { consensusRecovery } from './consensus/recovery.ts'
 import { voterDisks } from './consensus/voter-disks.ts'
 import { controlPlane } from './control-plane/control-plane.ts'
@@ -113,6 +114,7 @@ const claims: readonly Scenario[] = [
   rollingUpdate,
   leaderPlacement,
   leaderNoise,
+  leaderUplink,
   lateDisks,
   voterDisks,
   lostPayloads,

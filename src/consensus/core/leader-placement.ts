@@ -1,6 +1,9 @@
-/** Decides when a leader that is far from a majority hands over to a nearer voter. Times and distances are in ms. */
+/**
+ * Decides when a leader that is far from a majority hands over to a nearer voter, and when that voter returns the lead
+ * because its link is too slow for it. Times and distances are in ms.
+ */
 
-import type { VoterReport } from '../../../protocols/consensus/messages.ts'
+import type { HandoverNotice, VoterReport } from '../../../protocols/consensus/messages.ts'
 import { LAN_MS } from '../../base/core/locality.ts'
 
 /** A smaller gain is within the time of a disk sync, and is not worth an election. */
@@ -17,6 +20,13 @@ const FIRST_BACKOFF_MS = 30_000
 const MAX_BACKOFF_MS = 3_600_000
 /** The backoff starts over if no attempt follows for this long after its end. */
 const QUIET_MS = 600_000
+/** A link needs two of its progress reports to show a backlog, so no faster commit counts as slow. */
+const MIN_SLOW_COMMIT_MS = 500
+/** By how many the congested commits must outnumber the others. At most one commit a second is sampled. */
+const CONGESTED_COMMITS = 5
+/** How long a voter does not offer to lead after congestion. It doubles each time, and never starts over. */
+const FIRST_WITHDRAWAL_MS = 1_800_000
+const MAX_WITHDRAWAL_MS = 86_400_000
 
 /**
  * The round trip in which a voter reaches a majority, and so commits an entry if it leads. Undefined if it has no
@@ -47,6 +57,16 @@ export interface Survey {
   canTakeOver(peer: string): boolean
 }
 
+/** A proposal that has been committed, or has waited for `slowCommitMs`. */
+export interface CommitSample {
+  /** It still waits, and a backlog on the leader's links keeps it from a majority. */
+  readonly isCongested: boolean
+  /** The leader's commit index. */
+  readonly commit: number
+  /** The other voters that take appends, each with the last index that it has. */
+  readonly matches: ReadonlyMap<string, number>
+}
+
 /** What a leader has learned in its term. */
 class Tenure {
   readonly term: number
@@ -64,6 +84,9 @@ class Tenure {
   nearerSince = new Map<string, number>()
   /** The stalls of the latest surveys in a row in which a voter looked clearly nearer. */
   stalls: number[] = []
+  /** The congested commits less the others, at least 0, and the commit index when that count was last 0. */
+  congestion = 0
+  commitBeforeCongestion = 0
 
   constructor(term: number) {
     this.term = term
@@ -72,15 +95,39 @@ class Tenure {
 
 /**
  * Leader placement for one replica. While the replica leads, the driver calls `measured` once a second. If that returns
- * true, it asks the voters for their reports and calls `surveyed`.
+ * true, it asks the voters for their reports and calls `surveyed`. While `slowCommitMs` is set, it also times one
+ * proposal a second and calls `sampled`.
  */
 export class LeaderPlacement {
   #tenure = new Tenure(0)
   #attempt: { readonly to: string; readonly term: number; readonly at: number; readonly backoff: number } | undefined
+  #predecessor: (HandoverNotice & { readonly peer: string }) | undefined
+  #withdrawal = { until: Number.NEGATIVE_INFINITY, next: FIRST_WITHDRAWAL_MS }
 
   /** Whether a voter looked clearly nearer in the latest survey. */
   get isConfirming(): boolean {
     return this.#tenure.stalls.length > 0
+  }
+
+  /** What the successor is told of a handover that `surveyed` has decided. */
+  get notice(): HandoverNotice {
+    return { term: this.#tenure.term + 1, distance: this.#tenure.distance ?? 0 }
+  }
+
+  /** From when a commit is clearly slower than under the predecessor. Undefined unless the lead came for distance. */
+  get slowCommitMs(): number | undefined {
+    const from = this.#predecessor
+    return from?.term === this.#tenure.term ? Math.max(MIN_SLOW_COMMIT_MS, 2 * from.distance) : undefined
+  }
+
+  /** Whether this voter offers to take the lead for distance. */
+  isOffered(now: number): boolean {
+    return now >= this.#withdrawal.until
+  }
+
+  /** Takes a leader's notice, which may arrive before or after the election. */
+  notified(peer: string, notice: HandoverNotice): void {
+    this.#predecessor = { ...notice, peer }
   }
 
   /**
@@ -126,6 +173,30 @@ export class LeaderPlacement {
       .sort((a, b) => this.#hasFailed(a.to) - this.#hasFailed(b.to) || a.offered - b.offered)
     if (best !== undefined) this.#backOff(now, best.to)
     return best?.to
+  }
+
+  /**
+   * Returns the voter to return the lead to now, if any. That is the predecessor, which restores the state before the
+   * handover. Another voter serves if the predecessor is gone or lags, or has just failed to take over.
+   */
+  sampled(now: number, { isCongested, commit, matches }: CommitSample): string | undefined {
+    const tenure = this.#tenure
+    if (this.slowCommitMs === undefined) return undefined
+    if (tenure.congestion === 0) tenure.commitBeforeCongestion = commit
+    tenure.congestion = Math.min(CONGESTED_COMMITS, Math.max(0, tenure.congestion + (isCongested ? 1 : -1)))
+    if (tenure.congestion < CONGESTED_COMMITS) return undefined
+    const last = this.#attempt
+    if (last?.term === tenure.term && now < last.at + last.backoff) return undefined
+    const rank = (peer: string): number => 2 * this.#hasFailed(peer) + Number(peer !== this.#predecessor!.peer)
+    const [to] = [...matches]
+      .filter(([, match]) => match >= tenure.commitBeforeCongestion)
+      .sort(([a, matchOfA], [b, matchOfB]) => rank(a) - rank(b) || matchOfB - matchOfA)
+      .map(([peer]) => peer)
+    if (to === undefined) return undefined
+    this.#backOff(now, to)
+    const { next } = this.#withdrawal
+    this.#withdrawal = { until: now + next, next: Math.min(2 * next, MAX_WITHDRAWAL_MS) }
+    return to
   }
 
   /** An operator's choice holds until the leader has become clearly farther than it was. */

@@ -17,6 +17,10 @@ export class ClusterChanges {
     return this.#catchingUp !== undefined
   }
 
+  get isTransferring(): boolean {
+    return this.#transferring !== undefined
+  }
+
   /** Resolves once the target voters have caught up. */
   async caughtUp(catchUp: CatchUp, status: Status): Promise<void> {
     this.#catchingUp = catchUp
@@ -34,9 +38,10 @@ export class ClusterChanges {
     return this.#reconfiguring.promise
   }
 
-  /** Resolves when this node steps down for an accepted transfer. Rejects after `ticks`. */
+  /** Resolves when this node steps down for an accepted transfer. Rejects `ticks` after the latest call. */
   transfer(ticks: number): Promise<void> {
     this.#transferring ??= { ...Promise.withResolvers<void>(), ticks }
+    this.#transferring.ticks = ticks
     return this.#transferring.promise
   }
 

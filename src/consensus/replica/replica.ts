@@ -28,6 +28,8 @@ export interface ReplicaComponents extends RecoveryComponents {
 const ELECTION_TICKS = 10
 /** A transfer counts as active for this long after its last progress. It is the longest election timeout. */
 const MOVING_MS = 2_000
+/** How long a congested leader waits for its successor's next acknowledgement. Other groups also keep a link moving. */
+const DRAIN_STALL_MS = 30_000
 
 export class Replica {
   readonly group: string
@@ -35,6 +37,8 @@ export class Replica {
   hasFollowed = false
   /** The latest transfer that this replica began for a stated reason. `term` is the one that the successor would lead. */
   handover: { readonly to: string; readonly term: number; readonly reason: HandoverReason } | undefined
+  /** Receives the outcome of the next proposal, and is then cleared. */
+  onNextProposal: ((committed: Promise<Committed>) => void) | undefined
   readonly #components: ReplicaComponents
   readonly #engine: RaftDriver
   readonly #peerFilter: PeerFilter
@@ -42,6 +46,8 @@ export class Replica {
   #reconfiguring = false
   #leaderCommit: number | undefined
   #heartbeats = 0
+  /** The successor's match index in a prolonged transfer, and since when it has been that. */
+  #drained: { readonly match: number; readonly at: number } | undefined
 
   /** Throws `ERR_CORRUPT` if the snapshot cannot be restored. */
   constructor(components: ReplicaComponents) {
@@ -82,6 +88,8 @@ export class Replica {
       return Promise.reject(oversizeError(options.maxSnapshotBytes))
     const committed = this.#engine.proposals.add(command)
     this.#engine.gather()
+    this.onNextProposal?.(committed)
+    this.onNextProposal = undefined
     return committed
   }
 
@@ -212,6 +220,28 @@ export class Replica {
     return this.#engine.changes.transfer((this.#components.options.raft.electionTicks ?? ELECTION_TICKS) + 1)
   }
 
+  get isTransferring(): boolean {
+    return this.#engine.changes.isTransferring
+  }
+
+  /**
+   * A congested leader cannot deliver its log within an election timeout, and new proposals would keep the successor
+   * behind forever. Its transfer therefore starts again for as long as the backlog advances.
+   */
+  #prolongTransfer(): void {
+    if (this.handover?.reason !== 'congestion' || !this.isTransferring) {
+      this.#drained = undefined
+      return
+    }
+    const { to, reason } = this.handover
+    const { progress, log } = this.#engine.view
+    const now = this.#components.clock.monotonic()
+    const match = progress.get(to)?.match ?? log.last
+    if (this.#drained?.match !== match) this.#drained = { match, at: now }
+    const isMoving = now - this.#movedAt(to) < MOVING_MS && now - this.#drained.at < DRAIN_STALL_MS
+    if (isMoving && match < log.last) this.transfer(to, reason).catch(() => {})
+  }
+
   /** Spares the only voter of a new group its first election timeout. */
   campaignIfSoleFounder(): void {
     const { id, last, configuration } = this.#engine.status
@@ -323,6 +353,7 @@ export class Replica {
 
   tick(): void {
     if (this.ended !== undefined) return
+    this.#prolongTransfer()
     this.#engine.tick()
     this.#recovery.tick()
     this.hasFollowed ||= this.followsLeader

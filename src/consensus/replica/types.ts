@@ -97,8 +97,11 @@ export const DEFAULT_OPTIONS: ReplicaOptions = {
   raft: {}
 }
 
-/** An operator has named the successor, or has only asked the leader to resign, or the successor is nearer. */
-export type HandoverReason = 'chosen' | 'resigned' | 'distance'
+/**
+ * An operator has named the successor, or has only asked the leader to resign. Or the successor is nearer, or the
+ * leader's link is too slow.
+ */
+export type HandoverReason = 'chosen' | 'resigned' | 'distance' | 'congestion'
 
 /** Why a replica does not vote: its data is an older copy or was lost, or the group was recovered on another node. */
 export type RecoveryStatus = 'restored' | 'fenced'

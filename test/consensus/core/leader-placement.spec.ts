@@ -98,3 +98,64 @@ describe('leader placement', () => {
     assert.deepEqual(attempts(30, moved), ['b@18'])
   })
 })
+
+describe('a leader that got the lead for distance', () => {
+  const CAUGHT_UP = { a: 1_000, c: 1_001 }
+
+  function successorOf(distance: number, placement = new LeaderPlacement(), term = 2): LeaderPlacement {
+    placement.notified('a', { term, distance })
+    placement.measured(0, term, 5)
+    return placement
+  }
+
+  /** Takes one sample a second, where `x` is a congested commit. Returns the attempts as `peer@second`. */
+  function returns(placement: LeaderPlacement, samples: string, voters: object = CAUGHT_UP, start = 0): string[] {
+    const matches = new Map(Object.entries(voters))
+    return [...samples].flatMap((sample, second) => {
+      const to = placement.sampled(start + second * 1_000, {
+        isCongested: sample === 'x',
+        commit: 100 + second,
+        matches
+      })
+      return to === undefined ? [] : `${to}@${second}`
+    })
+  }
+
+  it("counts a commit as slow at twice the predecessor's distance, and at least 500 ms", () => {
+    assert.deepEqual(
+      [80, 400].map((distance) => successorOf(distance).slowCommitMs),
+      [500, 800]
+    )
+  })
+
+  it('returns the lead once congested commits prevail', () => {
+    assert.deepEqual(returns(successorOf(80), '.....xxxxx'), ['a@9'])
+    assert.deepEqual(returns(successorOf(80), 'xxx.xxx'), ['a@6'])
+    assert.deepEqual(returns(successorOf(80), 'xxxx....'.repeat(50)), [])
+  })
+
+  it('keeps a lead that came in any other way', () => {
+    const placement = successorOf(80)
+    placement.measured(0, 3, 5)
+    assert.equal(placement.slowCommitMs, undefined)
+    assert.deepEqual(returns(placement, 'x'.repeat(100)), [])
+  })
+
+  it('turns to another voter if the predecessor is gone, lags or fails to take over', () => {
+    assert.deepEqual(returns(successorOf(80), 'xxxxx', { c: 101, d: 102 }), ['d@4'])
+    assert.deepEqual(returns(successorOf(80), 'xxxxx', { a: 99, c: 100 }), ['c@4'])
+    assert.deepEqual(returns(successorOf(80), 'x'.repeat(100)), ['a@4', 'c@34', 'a@94'])
+    assert.deepEqual(returns(successorOf(80), 'xxxxx', {}), [])
+  })
+
+  it('then does not offer to lead for a time that doubles, up to a day', () => {
+    const placement = new LeaderPlacement()
+    let now = 0
+    for (const [i, hours] of [0.5, 1, 2, 4, 8, 16, 24, 24].entries()) {
+      assert.ok(placement.isOffered(now))
+      assert.deepEqual(returns(successorOf(80, placement, 2 + 2 * i), 'xxxxx', CAUGHT_UP, now), ['a@4'])
+      now += 4_000 + hours * 3_600_000
+      assert.ok(!placement.isOffered(now - 1))
+    }
+  })
+})
