@@ -2,7 +2,6 @@
 
 import zlib from 'node:zlib'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Change } from '../../base/core/change.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Store } from '../../storage/types.ts'
 
@@ -118,7 +117,8 @@ export class PageStore<Command> {
     const { store, isNeeded } = this.#components
     const needed = [...pages].filter(([page]) => isNeeded(page))
     if (needed.length === 0) return
-    await store.write(needed.map(([page, value]): Change => ({ key: this.#keyOf(page), value })))
+    // The changes of one write share a checksum, so the store would read all of them to return one.
+    await Promise.all(needed.map(([page, value]) => store.write([{ key: this.#keyOf(page), value }])))
     for (const [page] of needed) {
       this.#unsaved.delete(page)
       this.missing.delete(page)

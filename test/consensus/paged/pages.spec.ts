@@ -4,7 +4,10 @@ import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepac
 import { Fragment } from '../../../protocols/paged-groups/constants.ts'
 import { PageRepair, supplyPages } from '../../../src/consensus/paged/page-repair.ts'
 import { PagedState } from '../../../src/consensus/paged/paged-state.ts'
+import { FileDisk } from '../../../src/storage/file-disk.ts'
 import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
+import { openStore } from '../../../src/storage/store/store.ts'
+import { temporaryFolder } from '../../kit/folder.ts'
 
 const FORMAT = {
   prefix: 'page/',
@@ -160,5 +163,35 @@ describe("a paged group's snapshot", () => {
     assert.equal(a.boundary, 0)
     a.enter(9, 'o', Fragment.last)
     assert.equal(await a.pages.read(9), 'two')
+  })
+})
+
+describe('a page that a snapshot has moved to the store', () => {
+  it('is read without the pages that were written with it', async () => {
+    await using folder = await temporaryFolder()
+    const disk = new FileDisk(folder.path)
+    const open = disk.open.bind(disk)
+    let bytesRead = 0
+    disk.open = async (name) => {
+      const file = await open(name)
+      const read = file.read.bind(file)
+      file.read = (at, length) => {
+        bytesRead += length
+        return read(at, length)
+      }
+      return file
+    }
+    const store = await openStore(disk)
+    try {
+      const notes = group().open('a', store)
+      const textOf = (page) => `${page}`.padEnd(1_000, '.')
+      for (let page = 1; page <= 1_000; page++) notes.enter(page, textOf(page))
+      await notes.snapshot()
+      bytesRead = 0
+      assert.equal(await notes.pages.read(500), textOf(500))
+      assert.ok(bytesRead >= 1_000 && bytesRead < 8_000, `${bytesRead} bytes were read`)
+    } finally {
+      await store.close()
+    }
   })
 })
