@@ -25,7 +25,7 @@ const streams = (contender: string, size: number, warmUp: number): Job =>
 
 const direct = (ours: Job): ComparedWith => ({ name: 'direct', job: { ...ours, contender: 'direct-streams' } })
 
-/** A JetStream that syncs stores about 1,000 messages a second, so it cannot carry either load. */
+/** A JetStream that syncs stores too few messages a second to carry either load. */
 const jetstream = (ours: Job): ComparedWith => ({
   name: 'jetstream-unsynced',
   job: { ...ours, contender: 'nats-tokens' },
