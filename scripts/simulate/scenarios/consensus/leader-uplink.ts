@@ -58,6 +58,7 @@ class Run {
     this.#far = this.#elected.leader
     const delay = sim.chance.pick([25, 40, 80])
     mesh.setLink(this.#far, { latency: [delay, delay] })
+    sim.faults++
     await sim.until(mesh, 'a far leader hands over', () => this.#elected.leader !== this.#far)
   }
 
