@@ -125,7 +125,7 @@ for (const kind of ['receive', 'handle'] as const) {
       })
       const { id } = await front.send('worker', 2, REPLICATED)
       await until(() => signals.length === 1)
-      // A worker reports a start a moment after it, and only then does the history have that attempt.
+      // The leader hears of a start a moment after it.
       while ((await collect(jobs.list({ state: 'running' }))).length < 3) await kit.mesh.advance(5)
       assert.equal(await jobs.cancel('worker', id), true)
       const records = await collect(jobs.list())

@@ -29,7 +29,7 @@ import type { StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
-import { replacedKeys, restartedClaims, settleStarts } from './replacements.ts'
+import { replacedKeys, restartedRows, settleStarts } from './replacements.ts'
 import { checkAttempt } from './step-reader.ts'
 
 /** More than the submissions that one command can skip before their answers are written. */
@@ -53,13 +53,17 @@ export class Intake {
       if (total > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} jobs`)
       return { bytes, batch }
     })
-    const claims = batches.flatMap(({ batch }) => restartedClaims(this.#components, peer, batch))
-    if (claims.length > 0) await Promise.all(claims.map((row) => this.#components.dispatcher.abortClaimed(row)))
+    const { state, dispatcher } = this.#components
+    const restarted = batches.flatMap(({ batch }) => restartedRows(this.#components, peer, batch))
+    dispatcher.recordStarts(restarted.flatMap((row) => [row, ...state.table.family.descendantsOf(row)]))
+    // Only the worker of a running exactly-once job knows whether it has committed.
+    const claims = restarted.filter((row) => dispatcher.get(row)?.bound !== undefined)
+    if (claims.length > 0) await Promise.all(claims.map((row) => dispatcher.abortClaimed(row)))
     const keys = batches.flatMap(({ batch }) => replacedKeys(this.#components, peer, batch))
     if (keys.length === 0) return this.#store(peer, batches, body.length)
     const { promise, resolve } = Promise.withResolvers<void>()
     const since = Math.floor(this.#components.clock.now())
-    this.#components.dispatcher.gate.holdKeys(keys, { since, end: promise })
+    dispatcher.gate.holdKeys(keys, { since, end: promise })
     try {
       await settleStarts(this.#components, keys, since)
       return await this.#store(peer, batches, body.length)

@@ -543,8 +543,17 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     return isCancelled
   }
 
+  /** Call before the table cancels these jobs without an update. Their history would lack an unreported attempt. */
+  recordStarts(rows: readonly number[]): void {
+    for (const row of rows) {
+      const send = this.#sends.get(row)
+      if (send?.hasStarted && !send.gone && send.recorded.kind !== 'running') this.record(send, 'running')
+    }
+  }
+
   /** Cancels a job, and tells its worker. Returns the update's index in its command. */
   cancel(send: JobSend): number {
+    this.recordStarts(this.#components.state.table.family.descendantsOf(send.row))
     this.#holdKey(send.row, send)
     if (send.holder !== undefined || send.recorded.kind === 'running') this.#log(send, 'cancelled')
     if (send.bound !== undefined && send.template.delivery === 'exactly-once') send.error = MAY_HAVE_COMMITTED

@@ -236,6 +236,11 @@ export class JobSend extends PendingSend {
     return this.adoptedAt !== undefined || this.attempt?.ended === false ? this.worker : undefined
   }
 
+  /** The worker has started the handler. Its report, which the leader records, follows a moment later. */
+  get hasStarted(): boolean {
+    return this.attempt?.running === true && this.holder !== undefined
+  }
+
   /** The attempts so far, without one that only waits for a worker. */
   get attemptsMade(): number {
     return this.attempts - Number(this.state === 'in-flight' && this.holder === undefined)

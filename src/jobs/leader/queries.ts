@@ -443,9 +443,7 @@ export class Queries {
     const { state, dispatcher } = this.#components
     const status = state.table.rows.status[row]!
     if (this.#restsInPause(row)) return 'waiting'
-    return status === Status.ready && dispatcher.get(row)?.attempt?.running && dispatcher.get(row)?.holder
-      ? 'running'
-      : STATE_OF[status]!
+    return status === Status.ready && dispatcher.get(row)?.hasStarted ? 'running' : STATE_OF[status]!
   }
 
   #statusOf(row: number): Pick<WireRecord, 'state' | 'paused'> {

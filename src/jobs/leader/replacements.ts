@@ -33,9 +33,9 @@ export async function settleStarts(parts: Dispatching, keys: readonly number[], 
   for (const send of held()) dispatcher.record(send, 'waiting')
 }
 
-/** The running exactly-once jobs that the batch would restart. Only their workers know whether they have committed. */
-export function restartedClaims(parts: Dispatching, peer: string, { attributes, jobs }: Batch): number[] {
-  const { clock, state, access, dispatcher } = parts
+/** The jobs that the batch would restart. */
+export function restartedRows(parts: Dispatching, peer: string, { attributes, jobs }: Batch): number[] {
+  const { clock, state, access } = parts
   const { table } = state
   const agent = attributes.routing!.target!
   const restarting = jobs.filter(({ id, terms }) => terms?.onKey === 'restart' && table.find(agent, id) === NONE)
@@ -46,7 +46,5 @@ export function restartedClaims(parts: Dispatching, peer: string, { attributes, 
     .flatMap(({ key, terms }) =>
       table.rivals.of({ key: keyFingerprint(agent, key!), type, tenant: terms!.tenant ?? '', owner })
     )
-    .filter(
-      (row) => dispatcher.get(row)?.bound !== undefined && table.rivals.isReplaceable(row, clock.now(), 'restart')
-    )
+    .filter((row) => table.rivals.isReplaceable(row, clock.now(), 'restart'))
 }

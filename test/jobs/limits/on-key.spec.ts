@@ -60,6 +60,15 @@ describe('the option onKey', () => {
     assert.deepEqual(kit.started(), ['a', 'c'])
   })
 
+  it("'restart' leaves the attempt of a job that has only just started in its history", async () => {
+    await using kit = await keyMesh({ voters: 1 })
+    await kit.edit('a')
+    while ((await kit.get('a')).state !== 'running') await kit.mesh.advance(1)
+    await kit.edit('b', 'restart')
+    const { attempts, history } = await kit.get('a')
+    assert.deepEqual([attempts, history!.map(({ outcome }) => outcome)], [1, ['cancelled']])
+  })
+
   it("'restart' lets a job finish after maxDelay", async () => {
     await using kit = await keyMesh({ voters: 1 })
     for (let i = 0; i < 7; i++) {
