@@ -3,6 +3,8 @@
 import module from 'node:module'
 import { versionProblem } from '../system/node-version.ts'
 
+const FORCED_EXIT_MS = 100
+
 const problem = versionProblem()
 if (problem !== undefined) {
   process.stderr.write(`ERR_UNSUPPORTED: ${problem}\n`)
@@ -32,5 +34,7 @@ const awake = setInterval(() => {}, 2 ** 30)
 const { env, stdin, stdout, stderr } = process
 const code = await run(process.argv.slice(2), { env, stdin, stdout, stderr, signal: interruption.signal })
 clearInterval(awake)
-// Flush the output, then exit even if an agents module still has open handles.
-stdout.write('', () => stderr.write('', () => process.exit(code)))
+process.exitCode = code
+// `process.exit()` can deadlock with V8's background compilers, so it only ends a process that an agents module's open
+// handles keep alive. The output is flushed first.
+stdout.write('', () => stderr.write('', () => setTimeout(() => process.exit(code), FORCED_EXIT_MS).unref()))

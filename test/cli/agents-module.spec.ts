@@ -57,6 +57,20 @@ describe('an agents module', () => {
     assert.deepEqual(await readdir(folder.path), ['agents.mjs'])
   })
 
+  for (const hasHandle of [false, true]) {
+    it(`${hasHandle ? 'with' : 'without'} an open handle ends ${hasHandle ? 'by force' : 'by itself'} [slow]`, async () => {
+      await using folder = await temporaryFolder()
+      const text = `process.once('beforeExit', () => console.log('idle'))
+        ${hasHandle ? 'setInterval(() => {}, 1_000)' : ''}
+        export default () => console.log('loaded')`
+      await writeFile(join(folder.path, 'agents.mjs'), text)
+      const node = new Phoenix(['start', '--no-data', '--agents', 'agents.mjs'], { cwd: folder.path })
+      await node.printed(/loaded/).finally(() => node.stop('SIGTERM'))
+      const { code, stdout } = await node.ended
+      assert.deepEqual([code, stdout.includes('idle')], [0, !hasHandle])
+    })
+  }
+
   it('rejects and names an export that is not an agent', async () => {
     await using folder = await temporaryFolder()
     await using node = await createNode()
