@@ -44,6 +44,8 @@ export async function runMutant(mutant: Mutant, first: number, seeds: number): P
   let answer: Detection | null | undefined
   child.on('message', (message: Detection | null) => {
     answer = message
+    // The child's own `process.exit()` could deadlock with V8's background compilers.
+    child.kill('SIGKILL')
   })
   const [code] = await exit
   if (answer === undefined) throw new Error(`the process for mutant "${mutant.name}" exited with ${code}`)

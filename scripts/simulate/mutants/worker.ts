@@ -21,4 +21,4 @@ for (let seed = first!; seed < first! + seeds! && caught === undefined; seed++) 
   const { violation } = await runSeed(scenario, seed)
   if (violation !== undefined) caught = { seed, invariant: violation.invariant, took: performance.now() - began }
 }
-process.send!(caught ?? null, () => process.disconnect())
+process.send!(caught ?? null)
