@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { createHook } from 'node:async_hooks'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MeshError } from '../../protocols/errors.ts'
@@ -39,6 +40,21 @@ describe('reconnecting to a peer', () => {
     a.host.learn(b.host.peer, [silent.address])
     return { a, b, router }
   }
+
+  it('leaves no timer running when the host stops meanwhile', async () => {
+    const [a, b] = await pair()
+    const timers: { _destroyed?: boolean }[] = []
+    const hook = createHook({ init: (_id, type, _trigger, timer) => void (type === 'Timeout' && timers.push(timer)) })
+    const waiting = new AbortController()
+    hook.enable()
+    const outcome = a.host.reconnect(b.host.peer, waiting.signal)
+    hook.disable()
+    await a.host.stop()
+    const ended = timers.map((timer) => timer._destroyed)
+    waiting.abort()
+    await assert.rejects(outcome, MeshError)
+    assert.deepEqual(ended, [true])
+  })
 
   for (const quic of [false, true]) {
     for (const direction of ['outbound', 'inbound']) {

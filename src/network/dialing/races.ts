@@ -108,7 +108,7 @@ export class Races {
     if (target !== undefined) target.directUntil = 0
   }
 
-  /** Closes the sockets of all attempts, which would keep the process alive. */
+  /** Ends the steps, and closes the sockets of all attempts, which would keep the process alive. */
   stop(): void {
     for (const target of this.#targets.values()) {
       target.directUntil = 0
@@ -116,6 +116,8 @@ export class Races {
       target.passes.clear()
       target.race.cancel()
     }
+    this.#targets.clear()
+    this.#tick()
   }
 
   #target(id: PeerId): Target {
