@@ -1,10 +1,26 @@
+import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
 import { createServer } from 'node:net'
+
+/**
+ * Systems never pick these for a socket that asks for any port. Otherwise a node of a parallel test could get the port
+ * before its owner listens, and would then be joined by the nodes that have it as their bootstrap address.
+ */
+const PORTS = { first: 12_000, count: 8_000 }
+const ATTEMPTS = 100
+let next = randomInt(PORTS.count)
 
 /** A TCP port on the loopback address that was free a moment ago. */
 export async function freePort(): Promise<number> {
-  const server = createServer()
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const { port } = server.address() as { port: number }
-  await new Promise((resolve) => server.close(resolve))
-  return port
+  for (let attempt = 1; ; attempt++) {
+    const port = PORTS.first + (next++ % PORTS.count)
+    const server = createServer()
+    try {
+      await once(server.listen(port, '127.0.0.1'), 'listening')
+      await once(server.close(), 'close')
+      return port
+    } catch (error) {
+      if (attempt === ATTEMPTS) throw error
+    }
+  }
 }
