@@ -16,7 +16,7 @@ export interface Router extends Disposable {
 }
 
 /** A TCP proxy to a loopback multiaddr, which can forget its connections as a NAT router does when it restarts. */
-export async function routerTo(target: string): Promise<Router> {
+export async function routerTo(target: string, listenPort = 0): Promise<Router> {
   const port = Number(/\/tcp\/(\d+)/.exec(target)![1])
   const sockets: Socket[] = []
   const carried: [Socket, Socket][] = []
@@ -37,7 +37,7 @@ export async function routerTo(target: string): Promise<Router> {
       outside.on('data', (bytes) => setTimeout(() => inside.write(bytes), router.delay))
     }
   })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
+  await once(server.listen(listenPort, '127.0.0.1'), 'listening')
   const router: Router = {
     isDown: false,
     delay: 0,

@@ -3,6 +3,7 @@ import { createNode, type Node, type NodeEvent, type Subscription } from '../../
 import { createMesh } from '../../src/testing/index.ts'
 import { freePort } from '../kit/free-port.ts'
 import { until } from '../kit/until.ts'
+import { routerTo } from '../network/router.ts'
 
 const SHARED = { capacity: 10, refillRate: 0.001, distributed: true }
 const AT_LEAST_ONCE = { delivery: 'at-least-once' } as const
@@ -25,11 +26,17 @@ function failuresOf(node: Node): string[] {
   return messages
 }
 
-/** A node whose bootstrap address is refused until `openSeed` is called. */
+/** A node whose bootstrap address is refused until `openSeed` has started a seed that knows the given peer. */
 async function createEarlyNode() {
-  const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
-  const node = await createNode({ bootstrap: [address], logger: false })
-  const openSeed = (peer: Node) => createNode({ listen: [address], bootstrap: peer.multiaddrs, logger: false })
+  const port = await freePort()
+  const node = await createNode({ bootstrap: [`/ip4/127.0.0.1/tcp/${port}`], logger: false })
+  async function openSeed(peer: Node) {
+    const seed = await createNode({ listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap: peer.multiaddrs, logger: false })
+    // Until the seed has joined, its view lacks the peer, and so would the view of a node that joins through it.
+    await seed.ready()
+    const router = await routerTo(String(seed.multiaddrs[0]), port)
+    return { [Symbol.asyncDispose]: () => seed.stop().finally(() => router[Symbol.dispose]()) }
+  }
   return { node, agent: await node.agent('shop'), openSeed, [Symbol.asyncDispose]: () => node.stop({ drain: false }) }
 }
 
