@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 
 /**
- * Systems never pick these for a socket that asks for any port. Otherwise a node of a parallel test could get the port
- * before its owner listens, and would then be joined by the nodes that have it as their bootstrap address.
+ * These lie below the default range of ephemeral ports. The system could give an ephemeral port to a node of a parallel
+ * test, and a node with that port as its bootstrap address would then join the wrong mesh.
  */
 const PORTS = { first: 12_000, count: 8_000 }
 const ATTEMPTS = 100

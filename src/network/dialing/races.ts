@@ -108,7 +108,7 @@ export class Races {
     if (target !== undefined) target.directUntil = 0
   }
 
-  /** Ends the steps, and closes the sockets of all attempts, which would keep the process alive. */
+  /** Clears the timer, and closes the sockets of all attempts, which would keep the process alive. */
   stop(): void {
     for (const target of this.#targets.values()) {
       target.directUntil = 0
@@ -117,7 +117,7 @@ export class Races {
       target.race.cancel()
     }
     this.#targets.clear()
-    this.#tick()
+    this.#clearTimer()
   }
 
   #target(id: PeerId): Target {
@@ -173,7 +173,10 @@ export class Races {
       if (this.#isBusy(target)) void target.race.step()
       else if (target.waiters.size === 0) this.#targets.delete(peer)
     }
-    if (this.#targets.size > 0) return
+    if (this.#targets.size === 0) this.#clearTimer()
+  }
+
+  #clearTimer(): void {
     clearInterval(this.#timer)
     this.#timer = undefined
   }
