@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { handled } from '../../../src/base/deadline.ts'
 import type { Agent, McpSessionOptions, Node } from '../../../src/index.ts'
@@ -8,9 +9,9 @@ import { Scope } from './kit.ts'
 import { connect, eventsOf, GATEWAY } from './relay/kit.ts'
 import { ScriptedServer } from './scripted-server.ts'
 
-/** Runs in a child with one thread. A call with `until` blocks it until that file exists. */
+/** Runs in a child with one thread. A call creates the file `started`, and blocks until the file `until` exists. */
 function serve(ignoresPing: boolean): void {
-  const { existsSync } = process.getBuiltinModule('node:fs')
+  const fs = process.getBuiltinModule('node:fs')
   const say = (message: object): void => console.log(JSON.stringify({ jsonrpc: '2.0', ...message }))
   const tools = [{ name: 'work', inputSchema: { type: 'object' } }]
   const greeting = {
@@ -22,9 +23,11 @@ function serve(ignoresPing: boolean): void {
   const lines = process.getBuiltinModule('node:readline').createInterface(process.stdin)
   lines.on('line', (line) => {
     const { id, method, params } = JSON.parse(line)
-    const { until, asks } = params?.arguments ?? {}
+    const { started, until, asks } = params?.arguments ?? {}
     if (id === undefined || (ignoresPing && method === 'ping')) return
-    while (until !== undefined && !existsSync(until)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
+    if (started !== undefined) fs.writeFileSync(started, '')
+    while (until !== undefined && !fs.existsSync(until))
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
     const question = { message: 'Keep it?', requestedSchema: { type: 'object', properties: {} } }
     if (asks) say({ id, method: 'elicitation/create', params: question })
     else say({ id, result: method === 'initialize' ? greeting : method === 'tools/list' ? { tools } : done })
@@ -48,7 +51,16 @@ describe('a hosted MCP server that answers no ping [slow]', function () {
   }
   const pidOf = async (name: string, data: object = {}, timeout = 170_000): Promise<number> =>
     (await caller.request(name, data, { type: 'work', timeout })).data.structuredContent.pid
-  const hang = (name: string): Promise<void> => assert.rejects(pidOf(name, { until: `${folder}/never` }, 1_000))
+
+  /** Cancels a call once it has blocked the server. A timeout could expire before the call arrives. */
+  async function hang(name: string): Promise<void> {
+    const data = { started: `${folder}/${name}`, until: `${folder}/never` }
+    const cancel = new AbortController()
+    const call = handled(caller.request(name, data, { type: 'work', timeout: 170_000, signal: cancel.signal }))
+    await eventually('the blocked server', () => existsSync(data.started))
+    cancel.abort()
+    await assert.rejects(call, { code: 'ERR_ABORTED' })
+  }
 
   /** They run at the same time, because each takes three real timeouts. */
   const scenarios: Record<string, () => Promise<void>> = {
