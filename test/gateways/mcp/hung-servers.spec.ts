@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { handled } from '../../../src/base/deadline.ts'
 import type { Agent, McpSessionOptions, Node } from '../../../src/index.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
@@ -9,8 +10,10 @@ import { Scope } from './kit.ts'
 import { connect, eventsOf, GATEWAY } from './relay/kit.ts'
 import { ScriptedServer } from './scripted-server.ts'
 
+type Pings = 'answered' | 'ignored' | 'delayed'
+
 /** Runs in a child with one thread. A call creates the file `started`, and blocks until the file `until` exists. */
-function serve(ignoresPing: boolean): void {
+function serve(pings: Pings): void {
   const fs = process.getBuiltinModule('node:fs')
   const say = (message: object): void => console.log(JSON.stringify({ jsonrpc: '2.0', ...message }))
   const tools = [{ name: 'work', inputSchema: { type: 'object' } }]
@@ -24,7 +27,9 @@ function serve(ignoresPing: boolean): void {
   lines.on('line', (line) => {
     const { id, method, params } = JSON.parse(line)
     const { started, until, asks } = params?.arguments ?? {}
-    if (id === undefined || (ignoresPing && method === 'ping')) return
+    if (method === 'ping') console.error('ping')
+    if (method === 'ping' && pings === 'delayed') setTimeout(say, 800, { id, result: {} })
+    if (id === undefined || (method === 'ping' && pings !== 'answered')) return
     if (started !== undefined) fs.writeFileSync(started, '')
     while (until !== undefined && !fs.existsSync(until))
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
@@ -37,7 +42,7 @@ function serve(ignoresPing: boolean): void {
 describe('a hosted MCP server that answers no ping [slow]', function () {
   this.timeout(180_000)
   const scope = new Scope()
-  const command = (ignoresPing = false) => ({ command: process.execPath, args: ['-e', `(${serve})(${ignoresPing})`] })
+  const command = (pings: Pings = 'answered') => ({ command: process.execPath, args: ['-e', `(${serve})('${pings}')`] })
   const eventually = (what: string, test: () => unknown): Promise<void> => until(what, test, 150_000)
   let gateway: Node
   let caller: Agent
@@ -62,6 +67,20 @@ describe('a hosted MCP server that answers no ping [slow]', function () {
     await assert.rejects(call, { code: 'ERR_ABORTED' })
   }
 
+  /** The call starts while a ping is unanswered, and blocks the server for longer than three probes take. */
+  async function callDuringProbe(pings: Pings): Promise<void> {
+    const output = eventsOf(await host(pings, command(pings)), 'mcp-server-output')
+    const pid = await pidOf(pings)
+    output.length = 0
+    await eventually('a ping', () => output.length > 0)
+    const release = `${folder}/${pings}`
+    const [after] = await Promise.all([
+      pidOf(pings, { until: release }),
+      sleep(55_000).then(() => writeFile(release, ''))
+    ])
+    assert.equal(after, pid)
+  }
+
   /** They run at the same time, because each takes three real timeouts. */
   const scenarios: Record<string, () => Promise<void>> = {
     async 'leaves its pool, and is restarted'() {
@@ -73,7 +92,7 @@ describe('a hosted MCP server that answers no ping [slow]', function () {
       await eventually('the restart', () => ups.flat().length > 0 && gateway.agents('pool').length === 2)
     },
     async "is replaced as a caller's process, although calls keep coming"() {
-      const ended = eventsOf(await host('own', command(true), { sessions: 'per-caller' }), 'mcp-session-ended')
+      const ended = eventsOf(await host('own', command('ignored'), { sessions: 'per-caller' }), 'mcp-session-ended')
       const first = await pidOf('own')
       await hang('own')
       await eventually('a new process', async () => (await pidOf('own', {}, 3_000).catch(() => first)) !== first)
@@ -99,10 +118,12 @@ describe('a hosted MCP server that answers no ping [slow]', function () {
       await eventually('the return', () => gateway.agents('s').length === 2)
     },
     async 'stays listed as the last host, and keeps its process'() {
-      const downs = eventsOf(await host('only', command(true)), 'mcp-server-down')
+      const downs = eventsOf(await host('only', command('ignored')), 'mcp-server-down')
       assert.equal(await pidOf('only'), await pidOf('only', { until: `${folder}/done` }))
       assert.deepEqual(downs, [])
-    }
+    },
+    'finishes a long call that follows an ignored ping': () => callDuringProbe('ignored'),
+    'finishes a long call that could overtake the answer to a ping': () => callDuringProbe('delayed')
   }
   const outcomes = new Map<string, Promise<void>>()
 

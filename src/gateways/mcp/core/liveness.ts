@@ -6,7 +6,7 @@ const MAX_BUSY_MS = 1_800_000
 
 interface Silence {
   readonly since: number
-  /** The calls in flight when the first unanswered probe was sent. A later call cannot be what delays that probe. */
+  /** The calls in flight when the first unanswered probe was sent. Later calls wait for it, so they cannot delay it. */
   readonly suspects: readonly object[]
   failures: number
 }
@@ -23,6 +23,14 @@ export class Liveness {
   /** Whether a probe has failed since the server's last answer. */
   get isSilent(): boolean {
     return (this.#silence?.failures ?? 0) > 0
+  }
+
+  /**
+   * Whether a new call must wait for the probe in flight. The call could otherwise block the server before the probe
+   * is answered, and the server would count as hung.
+   */
+  get delaysCalls(): boolean {
+    return this.#silence?.failures === 0
   }
 
   onProbeSent(now: number): void {

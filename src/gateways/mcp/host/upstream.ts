@@ -11,6 +11,7 @@ import {
 import * as v from 'valibot'
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
 import { propertyOf } from '../../../../protocols/errors.ts'
+import { abortable } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
 import type { McpCommandServer, McpUrlServer } from '../config.ts'
@@ -148,6 +149,9 @@ export class Upstream {
 
   /** Resolves with the server's response as it is. */
   async request(request: RpcMessage, options: RawRequestOptions): Promise<Outcome> {
+    // A lost URL finishes its calls, so only a command needs this wait.
+    if (this.#probing !== undefined && this.#liveness.delaysCalls && !('url' in this.#options.server))
+      await abortable(this.#probing, options.signal)
     using _ = this.hold()
     try {
       return await this.#channel.request(request, options).then(throwIfRefused)

@@ -40,6 +40,17 @@ describe('the liveness of a hosted MCP server', () => {
     assert.equal(fail(9, false), 3)
   })
 
+  it('delays calls only until the first probe has failed or the server has answered', () => {
+    const delays = [liveness.delaysCalls]
+    for (const end of [() => liveness.onAnswer(), () => liveness.onProbeFailed(now, true), () => {}]) {
+      liveness.onProbeSent(now)
+      delays.push(liveness.delaysCalls)
+      end()
+      delays.push(liveness.delaysCalls)
+    }
+    assert.deepEqual(delays, [false, true, false, true, false, false, false])
+  })
+
   it('ignores a probe that timed out while the server answered a call', () => {
     liveness.onProbeSent(now)
     liveness.onAnswer()
