@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { localSession } from '../../src/cli/session.ts'
 import { startDashboard } from '../../src/dashboard/server.ts'
 import { createNode } from '../../src/index.ts'
 import { launchBrowser } from '../kit/browser.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 needs('chromium', 'git', 'tar').describe('the Jobs view with a voter of 0.2.0 [slow]', () => {
   it('keeps what that release offers, and says why the rest is unavailable', async function () {
     this.timeout(240_000)
-    const release = await importFrom(releaseRoot(RELEASE_0_2))
+    const release = await importRelease(releaseRoot(RELEASE_0_2))
     await using folder = await temporaryFolder()
     await using voter = await release.createNode({ logger: false, dataDir: folder.path, controlPlane: { expect: 1 } })
     await using node = await createNode({ logger: false, bootstrap: voter.multiaddrs.map(String) })

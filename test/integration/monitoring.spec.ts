@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import type { createNode, Node } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { insiderAmong } from '../kit/insider.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { needs } from '../kit/programs.ts'
@@ -67,7 +67,7 @@ describe('monitoring over real sockets', () => {
 
   needs('git', 'tar').it('shows a node of the release as too old, with its agents [slow]', async function () {
     this.timeout(600_000)
-    const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(), 'src/index.ts')
+    const release = await importRelease<{ createNode: typeof createNode }>(releaseRoot(), 'src/index.ts')
     await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })
     await old.ready({ timeout: 60_000 })
     await old.agent('legacy')
@@ -83,7 +83,10 @@ describe('monitoring over real sockets', () => {
     'lists jobs beside a node of the second release, which cannot list its own [slow]',
     async function () {
       this.timeout(600_000)
-      const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(SECOND_RELEASE), 'src/index.ts')
+      const release = await importRelease<{ createNode: typeof createNode }>(
+        releaseRoot(SECOND_RELEASE),
+        'src/index.ts'
+      )
       await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })
       await old.ready({ timeout: 60_000 })
       await using front = await first.agent('front')

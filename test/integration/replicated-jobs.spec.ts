@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -61,7 +61,7 @@ describe('replicated jobs on real sockets and disks', () => {
   ] as const) {
     needs('git', 'tar').it(`gives a worker of the ${name} release at-least-once jobs only [slow]`, async function () {
       this.timeout(240_000)
-      const release = await importFrom(releaseRoot(revision))
+      const release = await importRelease(releaseRoot(revision))
       await using folder = await temporaryFolder()
       await using voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 } })
       await using old = await release.createNode({ bootstrap: voter.multiaddrs.map(String) })

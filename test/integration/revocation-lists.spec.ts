@@ -6,11 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
 import { pemOfList, SeededCertificate } from '../../scripts/simulate/scenarios/revocation-lists/seeded-authority.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node, type NodeEvent, type NodeOptions } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
 import { needs } from '../kit/programs.ts'
 import { collect, type Recording, record } from '../kit/record.ts'
@@ -257,7 +257,7 @@ describe('revocation lists in a mesh [slow]', () => {
   })
 
   needs('git', 'tar').it('pass a server of 0.4.0, which rejects nothing and which doctor names', async () => {
-    const { createNode: create } = await importFrom(releaseRoot(RELEASE_0_4))
+    const { createNode: create } = await importRelease(releaseRoot(RELEASE_0_4))
     const overlay = { type: 'client-server' } as const
     const cloud = await start('cloud', undefined, { create, overlay: { ...overlay, server: true } })
     const office = await start('office', cloud, { overlay, dataDir: at('data') })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -32,7 +32,7 @@ describe('typed arrays between nodes', () => {
 
   needs('git', 'tar').it('are refused while the reader runs the first release [slow]', async function () {
     this.timeout(120_000)
-    const release = await importFrom(releaseRoot())
+    const release = await importRelease(releaseRoot())
     await using old: Node = await release.createNode()
     await using node = await createNode({ bootstrap: old.multiaddrs.map(String) })
     await node.ready()

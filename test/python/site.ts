@@ -6,11 +6,11 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { type Agent, createNode, type JobRecord, type Node } from '../../src/index.ts'
 import { bundled } from '../kit/bundled.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { packagePython } from '../kit/programs.ts'
 import { ROOT } from '../kit/project.ts'
 import { until } from '../kit/until.ts'
@@ -79,7 +79,7 @@ export class Site implements AsyncDisposable {
   static async start(root = ROOT): Promise<Site> {
     const site = new Site()
     site.#folder = site.#started.use(await temporaryFolder()).path
-    const create = root === ROOT ? createNode : (await importFrom(root)).createNode
+    const create = root === ROOT ? createNode : (await importRelease(root)).createNode
     const voter = { dataDir: join(site.#folder, 'voter'), controlPlane: { expect: 1 } }
     site.node = site.#started.use(await create({ listen: ['/ip4/127.0.0.1/tcp/0'], logger: false, ...voter }))
     site.#front = await site.node.agent('front')

@@ -3,10 +3,10 @@
 import { join } from 'node:path'
 import { isStepCount } from 'ai'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { durable } from '../../src/ai/index.ts'
 import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { until } from '../kit/until.ts'
 
 const LOCAL = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false } as const
@@ -17,7 +17,10 @@ export type Release = typeof CURRENT
 
 export async function loadRelease(): Promise<Release> {
   const root = releaseRoot(RELEASE_0_4)
-  const [{ createNode }, { durable }] = [await importFrom(root), await importFrom<Release>(root, 'src/ai/index.ts')]
+  const [{ createNode }, { durable }] = [
+    await importRelease(root),
+    await importRelease<Release>(root, 'src/ai/index.ts')
+  ]
   return { name: 'old', createNode, durable }
 }
 

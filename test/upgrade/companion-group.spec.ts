@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -12,7 +12,7 @@ const WAIT = { timeout: 120_000 }
 needs('git', 'tar').describe('a rolling upgrade of configured voters [slow]', () => {
   it('starts the groups of replicated jobs and topics with a majority, and the last voter joins them', async function () {
     this.timeout(400_000)
-    const released = await importFrom(releaseRoot(SECOND_RELEASE))
+    const released = await importRelease(releaseRoot(SECOND_RELEASE))
     await using folder = await temporaryFolder()
     await using stack = new AsyncDisposableStack()
     const client = stack.use(await createNode())

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { makeSwarmKey } from '../../src/network/private-network.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 /** Several Noise messages and Yamux windows. */
@@ -28,7 +28,7 @@ needs('git', 'tar').describe('connections with released nodes [slow]', function 
       const network = 'privateNetwork' in options ? 'a private' : 'an open'
       it(`carry large messages to and from the ${name} release in ${network} network`, async () => {
         await using listener = await createNode(options)
-        const release = await importFrom(releaseRoot(commit))
+        const release = await importRelease(releaseRoot(commit))
         await using released = await release.createNode({ ...options, bootstrap: listener.multiaddrs.map(String) })
         await using dialler = await createNode({ ...options, listen: [], bootstrap: released.multiaddrs.map(String) })
         const transports = { implementation: 'stock' } as const

@@ -3,9 +3,9 @@ import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { newId } from '../../protocols/envelope/message/id.ts'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 const WAIT = { timeout: 60_000 }
@@ -13,7 +13,7 @@ const WAIT = { timeout: 60_000 }
 needs('git', 'tar').describe('a coordinated agent on two versions [slow]', () => {
   it("recognises a caller's id that a host of the other version has handled", async function () {
     this.timeout(200_000)
-    const released = await importFrom(releaseRoot(SECOND_RELEASE))
+    const released = await importRelease(releaseRoot(SECOND_RELEASE))
     await using folder = await temporaryFolder()
     await using current = await createNode()
     const bootstrap = current.multiaddrs.map(String)

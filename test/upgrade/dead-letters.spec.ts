@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -11,7 +11,7 @@ const GROUP = { queue: 'billing', durable: 'replicated' } as const
 needs('git', 'tar').describe('dead letters of replicated publications between releases [slow]', () => {
   it('outlast an upgrade, a rollback and another upgrade of their voter', async function () {
     this.timeout(240_000)
-    const released = await importFrom(releaseRoot(RELEASE_0_2))
+    const released = await importRelease(releaseRoot(RELEASE_0_2))
     await using folder = await temporaryFolder()
     const options = { dataDir: folder.path, controlPlane: { expect: 1 }, limits: { maxRetries: 0 }, logger: false }
     const lettersOf = (node: current.Node) => Array.fromAsync(node.deadLetters.list())

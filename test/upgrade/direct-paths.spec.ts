@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { multiaddr } from '@multiformats/multiaddr'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../src/index.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -12,7 +12,7 @@ needs('git', 'tar').describe('a relayed peer of the last release [slow]', functi
   this.timeout(300_000)
 
   it('gets new messages directly, while a running stream stays whole', async () => {
-    const release = await importFrom(releaseRoot(RELEASE_0_4))
+    const release = await importRelease(releaseRoot(RELEASE_0_4))
     await using relay = await createNode()
     const bootstrap = relay.multiaddrs.map(String)
     // It announces another node's port, so only the test knows the direct address.

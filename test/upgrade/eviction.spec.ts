@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -15,7 +15,7 @@ needs('git', 'tar').describe('the eviction of replicated publications between re
   this.timeout(300_000)
 
   it('keeps a voter of 0.2.0 in step, and spares a quiet topic once that voter is upgraded', async () => {
-    const released = await importFrom(releaseRoot(RELEASE_0_2))
+    const released = await importRelease(releaseRoot(RELEASE_0_2))
     await using root = await temporaryFolder()
     await using client: Node = await released.createNode(LOCAL)
     const voters: Node[] = []

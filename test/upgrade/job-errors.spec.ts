@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { RELEASE_0_3, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -118,7 +118,7 @@ needs('git', 'tar').describe('the errors of steps during an upgrade from 0.3.0 [
   let released: Release
 
   before(async () => {
-    released = await importFrom(releaseRoot(RELEASE_0_3))
+    released = await importRelease(releaseRoot(RELEASE_0_3))
   })
 
   it('do not keep this version from finishing the jobs of 0.3.0, whether workers or voters go first', async () => {

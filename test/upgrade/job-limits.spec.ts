@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { RELEASE_0_3, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 const LOCAL = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false } as const
@@ -15,7 +15,7 @@ needs('git', 'tar').describe('tenants and limits beside nodes of 0.3.0 [slow]', 
   let released: Pick<typeof current, 'createNode'>
 
   before(async () => {
-    released = await importFrom(releaseRoot(RELEASE_0_3))
+    released = await importRelease(releaseRoot(RELEASE_0_3))
   })
 
   it('are refused while a voter is older, without harm to the plain jobs beside them', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 const LOCAL = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false } as const
@@ -12,7 +12,7 @@ needs('git', 'tar').describe('unread notifications beside nodes of 0.4.0 [slow]'
   this.timeout(300_000)
 
   it('are kept by an older voter, and shown to newer clients after its upgrade', async () => {
-    const released: Pick<typeof current, 'createNode'> = await importFrom(releaseRoot(RELEASE_0_4))
+    const released: Pick<typeof current, 'createNode'> = await importRelease(releaseRoot(RELEASE_0_4))
     await using root = await temporaryFolder()
     await using node = await current.createNode(LOCAL)
     const joined = { ...LOCAL, bootstrap: node.multiaddrs }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { hang } from '../jobs/replay/kit.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { numbers } from '../kit/numbers.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
@@ -17,7 +17,7 @@ needs('git', 'tar').describe('parked jobs beside nodes of 0.4.0 [slow]', functio
   let released: Pick<typeof current, 'createNode'>
 
   before(async () => {
-    released = await importFrom(releaseRoot(RELEASE_0_4))
+    released = await importRelease(releaseRoot(RELEASE_0_4))
   })
 
   /** The client runs 0.4.0. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { MockLanguageModelV4 } from 'ai/test'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { durable } from '../../src/ai/index.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -30,7 +30,7 @@ needs('git', 'tar').describe('usage and holds beside nodes of 0.4.0 [slow]', fun
   let released: Pick<typeof current, 'createNode'>
 
   before(async () => {
-    released = await importFrom(releaseRoot(RELEASE_0_4))
+    released = await importRelease(releaseRoot(RELEASE_0_4))
   })
 
   it('count once under an older voter, and keep its data and holds through its upgrade', async () => {

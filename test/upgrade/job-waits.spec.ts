@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_3, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -15,7 +15,7 @@ needs('git', 'tar').describe('waits and undo beside nodes of 0.3.0 [slow]', func
   let released: Pick<typeof current, 'createNode'>
 
   before(async () => {
-    released = await importFrom(releaseRoot(RELEASE_0_3))
+    released = await importRelease(releaseRoot(RELEASE_0_3))
   })
 
   it('fail with a clear error while a voter is older, whichever voter leads', async () => {

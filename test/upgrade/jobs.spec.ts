@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_2, RELEASES, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 const JOB = { type: 'work', durable: 'replicated', retryDelay: 10 } as const
@@ -17,7 +17,7 @@ needs('git', 'tar').describe('replicated jobs between releases [slow]', () => {
     const outlastsCommit = newer === 'worker' || commit !== RELEASE_0_2
     it(`run with a newer ${newer} than ${commit.slice(0, 8)}, and their records open in the other release`, async function () {
       this.timeout(240_000)
-      const released = await importFrom(releaseRoot(commit))
+      const released = await importRelease(releaseRoot(commit))
       const [ofVoter, ofWorker] = newer === 'voter' ? [current, released] : [released, current]
       await using folder = await temporaryFolder()
       const asVoter = { dataDir: folder.path, controlPlane: { expect: 1 }, logger: false } as const

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Message, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -26,7 +26,7 @@ needs('git', 'tar').describe('publications with expired keys in a mesh with both
     const released: Node[] = []
     for (const root of [releaseRoot(), releaseRoot(SECOND_RELEASE)]) {
       const dataDir = `${folder.path}/${released.length}`
-      released.push(cleanup.use(await (await importFrom(root)).createNode({ dataDir, bootstrap, security })))
+      released.push(cleanup.use(await (await importRelease(root)).createNode({ dataDir, bootstrap, security })))
     }
     const publishers = [current, ...released]
     for (const [i, node] of publishers.entries()) {

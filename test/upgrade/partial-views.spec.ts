@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 import { readAll } from '../pubsub/loops.ts'
@@ -12,7 +12,7 @@ const listen = ['/ip4/127.0.0.1/tcp/0']
 describe('a released publisher in a mesh that is larger than the view [slow]', () => {
   needs('git', 'tar').it('reaches streams and log readers outside its view, once and in order', async function () {
     this.timeout(240_000)
-    const release = await importFrom(releaseRoot(SECOND_RELEASE))
+    const release = await importRelease(releaseRoot(SECOND_RELEASE))
     await using stack = new AsyncDisposableStack()
     const nodes: Node[] = []
     for (const create of [createNode, createNode, createNode, createNode, release.createNode]) {

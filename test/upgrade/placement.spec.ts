@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_3, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 needs('git', 'tar').describe('a placed agent in a mesh with 0.3.0 [slow]', () => {
   it('moves between the releases, and a request waits for an old standby', async function () {
     this.timeout(400_000)
-    const released = await importFrom(releaseRoot(RELEASE_0_3))
+    const released = await importRelease(releaseRoot(RELEASE_0_3))
     await using folder = await temporaryFolder()
     await using stack = new AsyncDisposableStack()
     const voter = stack.use(await released.createNode({ dataDir: folder.path, controlPlane: { expect: 1 } }))

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_3, RELEASES, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { numbers } from '../kit/numbers.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
@@ -32,7 +32,7 @@ needs('git', 'tar').describe('a flooded publication log and the releases [slow]'
 
   for (const commit of RELEASES) {
     it(`works with the data and the subscribers of ${commit.slice(0, 8)}`, async () => {
-      const release = await importFrom(releaseRoot(commit))
+      const release = await importRelease(releaseRoot(commit))
       await using folder = await temporaryFolder()
       const options = { dataDir: folder.path, limits }
       for (const [create, orders] of [

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { type Agent, createNode, type Message, type Node, type SubscribeOptions } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { numbers, publishAll, total } from '../kit/publications.ts'
 import { record } from '../kit/record.ts'
@@ -26,7 +26,7 @@ async function arrival(what: string, messages: readonly Message[], expected: num
 
 /** Two current nodes, then one of each release. */
 async function mixedMesh(stack: AsyncDisposableStack, directFanout: number) {
-  const releases = [await importFrom(releaseRoot()), await importFrom(releaseRoot(SECOND_RELEASE))]
+  const releases = [await importRelease(releaseRoot()), await importRelease(releaseRoot(SECOND_RELEASE))]
   const nodes: Node[] = []
   for (const create of [createNode, createNode, ...releases.map((release) => release.createNode)]) {
     const node = await create({ bootstrap: nodes[0]?.multiaddrs.map(String) ?? [], limits: { directFanout } })
@@ -106,7 +106,7 @@ needs('git', 'tar').describe('publications and the releases [slow]', function ()
   it('are read whole from a log that every version has written, which the releases then refuse', async () => {
     await using folder = await temporaryFolder()
     const options = { dataDir: folder.path }
-    const releases = [await importFrom(releaseRoot()), await importFrom(releaseRoot(SECOND_RELEASE))]
+    const releases = [await importRelease(releaseRoot()), await importRelease(releaseRoot(SECOND_RELEASE))]
     const expected: number[] = []
     for (const create of [...releases.map((release) => release.createNode), createNode]) {
       await using node = await create(options)

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 
 needs('git', 'tar').describe('remembered peers between releases [slow]', () => {
   it('include a released node, and leave a folder that the release opens', async function () {
     this.timeout(240_000)
-    const released = await importFrom(releaseRoot(RELEASE_0_4))
+    const released = await importRelease(releaseRoot(RELEASE_0_4))
     await using folder = await temporaryFolder()
     await using seed = await createNode()
     const options = { bootstrap: seed.multiaddrs.map(String), logger: false as const }

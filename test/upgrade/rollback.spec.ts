@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../src/index.ts'
 import * as maintenance from '../../src/node/data-folder.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -30,8 +30,8 @@ describe('a deployment that is rolled back to the second release [slow]', () => 
   needs('git', 'tar').it('keeps its data, can restore its backups, and can be upgraded again', async function () {
     this.timeout(240_000)
     const root = releaseRoot(SECOND_RELEASE)
-    const release = await importFrom(root)
-    const released = await importFrom<typeof maintenance>(root, 'src/node/data-folder.ts')
+    const release = await importRelease(root)
+    const released = await importRelease<typeof maintenance>(root, 'src/node/data-folder.ts')
     await using folder = await temporaryFolder()
     const [dataDir, restored, file] = [
       join(folder.path, 'data'),

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { type Agent, createNode, type KeyValueGroup, type Node, type Receiver } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -112,7 +112,7 @@ needs('git', 'tar').describe('a rolling upgrade from the release [slow]', () => 
   it('loses no acknowledged work and repeats no exactly-once effect', async function () {
     // The first run installs the release.
     this.timeout(300_000)
-    const release = await importFrom(releaseRoot())
+    const release = await importRelease(releaseRoot())
     await using folder = await temporaryFolder()
     await using cleanup = new AsyncDisposableStack()
     const hosts = NAMES.map((name) => new Host(name))

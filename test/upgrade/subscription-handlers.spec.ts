@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
@@ -11,7 +11,7 @@ const lettersOf = (node: current.Node) => Array.fromAsync(node.deadLetters.list(
 needs('git', 'tar').describe('subscription handlers and queue groups beside 0.2.0 [slow]', () => {
   it('keep a letter that the leader cannot keep, and retry on an older member', async function () {
     this.timeout(240_000)
-    const released = await importFrom(releaseRoot(RELEASE_0_2))
+    const released = await importRelease(releaseRoot(RELEASE_0_2))
     await using folder = await temporaryFolder()
     const options = { dataDir: folder.path, controlPlane: { expect: 1 }, logger: false }
     await using older: current.Node = await released.createNode(options)
@@ -36,7 +36,7 @@ needs('git', 'tar').describe('subscription handlers and queue groups beside 0.2.
   for (const durable of [true, 'replicated'] as const) {
     it(`leave a position with finished messages that the release resumes without loss: durable ${durable}`, async function () {
       this.timeout(240_000)
-      const released = await importFrom(releaseRoot(RELEASE_0_2))
+      const released = await importRelease(releaseRoot(RELEASE_0_2))
       await using folder = await temporaryFolder()
       await using voter = await current.createNode({
         dataDir: `${folder.path}/voter`,

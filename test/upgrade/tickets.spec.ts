@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { needs } from '../kit/programs.ts'
 import { record } from '../kit/record.ts'
 import { ticketMesh } from '../security/hosts/kit.ts'
 
 needs('git', 'tar').describe('0.4.0 and a mesh with tickets [slow]', () => {
   it('is refused as a stranger, and does not start the issuer as an open node', async () => {
-    const { createNode } = await importFrom(releaseRoot(RELEASE_0_4))
+    const { createNode } = await importRelease(releaseRoot(RELEASE_0_4))
     await using mesh = await ticketMesh()
     await using old = await createNode({ bootstrap: mesh.listen, logger: false })
     await record(old.events()).first(({ kind }) => kind === 'admission-refused')

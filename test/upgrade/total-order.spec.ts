@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
-import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { importRelease } from '../kit/import-release.ts'
 import { numbers } from '../kit/numbers.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
@@ -10,7 +10,7 @@ import { until } from '../kit/until.ts'
 needs('git', 'tar').describe('queue groups in total order between releases [slow]', () => {
   it('run each publication once, whichever release publishes or has members', async function () {
     this.timeout(240_000)
-    const released = await importFrom(releaseRoot(RELEASE_0_4))
+    const released = await importRelease(releaseRoot(RELEASE_0_4))
     await using folder = await temporaryFolder()
     const common = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false as const }
     await using voter = await released.createNode({ ...common, dataDir: folder.path, controlPlane: { expect: 1 } })

@@ -9,12 +9,12 @@ import type { MultiaddrConnection } from '@libp2p/interface'
 import { webSockets } from '@libp2p/websockets'
 import { WebSocket } from 'ws'
 import { RELEASE_0_4, releaseRoot } from '../../../scripts/release.ts'
-import { importFrom } from '../../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../../src/index.ts'
 import { ConnectionGate } from '../../../src/network/gate/connection-gate.ts'
 import { makeSwarmKey } from '../../../src/network/private-network.ts'
 import { MAX_MESSAGE_BYTES } from '../../../src/network/websocket/connect.ts'
 import { freePort } from '../../kit/free-port.ts'
+import { importRelease } from '../../kit/import-release.ts'
 import { needs } from '../../kit/programs.ts'
 import { Loopback, until } from '../loopback.ts'
 import { assertEchoes, isolateProxySettings, portOf, WS } from './helpers.ts'
@@ -166,7 +166,7 @@ describe('the WebSocket transport', () => {
 
   needs('git', 'tar').it('shares a mesh with released nodes, with and without webSockets() [slow]', async function () {
     this.timeout(240_000)
-    const released = await importFrom(releaseRoot(RELEASE_0_4))
+    const released = await importRelease(releaseRoot(RELEASE_0_4))
     const added = { nat: true, libp2p: { transports: [webSockets()] } }
     await using old = await released.createNode({ ...added, listen: WS })
     const [tcp, ws] = [`127.0.0.1:${await freePort()}`, `ws://127.0.0.1:${await freePort()}`]
