@@ -1,5 +1,9 @@
-/** A worker in a process of its own, because its handlers block the event loop. */
+/**
+ * A worker in a process of its own, because its handlers block the event loop. It publishes no load, because a report
+ * about one burst would decide how the far workers share the next.
+ */
 
+import '../kit/no-load-reports.ts'
 import type { Node } from '../../src/index.ts'
 
 let count = 0
