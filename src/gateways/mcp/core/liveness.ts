@@ -6,7 +6,7 @@ const MAX_BUSY_MS = 1_800_000
 
 interface Silence {
   readonly since: number
-  /** The calls in flight when the first unanswered probe was sent. Later calls wait for it, so they cannot delay it. */
+  /** The calls in flight when the first unanswered probe was sent. `delaysCalls` keeps later calls behind it. */
   readonly suspects: readonly object[]
   failures: number
 }

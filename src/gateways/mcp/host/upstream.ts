@@ -149,7 +149,7 @@ export class Upstream {
 
   /** Resolves with the server's response as it is. */
   async request(request: RpcMessage, options: RawRequestOptions): Promise<Outcome> {
-    // A lost URL finishes its calls, so only a command needs this wait.
+    // Restarting a child process kills its calls. A shared connection to a URL finishes them before it closes.
     if (this.#probing !== undefined && this.#liveness.delaysCalls && !('url' in this.#options.server))
       await abortable(this.#probing, options.signal)
     using _ = this.hold()
