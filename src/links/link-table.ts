@@ -1,41 +1,12 @@
 /** Owns all links of a node: opens them on demand, accepts inbound ones, and enforces limits and timeouts. */
 
-import { CLOCK_FEATURE } from '../../protocols/causality/constants.ts'
 import { supportsTypedArrays } from '../../protocols/envelope/header/reader-support.ts'
 import type { Compression, Format } from '../../protocols/envelope/message/message.ts'
-import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/values/typed-arrays.ts'
-import { ERROR_DETAILS_FEATURE } from '../../protocols/error-details.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import {
-  FRAMING_VERSION,
-  FREE_FRAMES,
-  LANES,
-  type Lane,
-  PROGRESS_FEATURE,
-  RUNTIME
-} from '../../protocols/framing/constants.ts'
+import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
-import { HANDLER_REPORTS_FEATURE } from '../../protocols/jobs/handler-report.ts'
-import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
-import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
-import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
-import { BUSY_RESPONSES_FEATURE, HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
-import { SENDER_PAUSES_FEATURE } from '../../protocols/point-to-point/constants.ts'
-import {
-  COMPACT_FEATURE,
-  LARGE_WINDOWS_FEATURE,
-  RUNS_FEATURE,
-  WAIT_PROBES_FEATURE
-} from '../../protocols/publish-subscribe/constants.ts'
-import {
-  JOB_RETRY_AT_FEATURE,
-  JOB_UNITS_FEATURE,
-  JOB_WAITS_FEATURE,
-  REPLICATED_JOBS_FEATURE
-} from '../../protocols/replicated-jobs/constants.ts'
-import { RESUMABLE, RESUME_FEATURE } from '../../protocols/resumption/constants.ts'
+import { RESUMABLE } from '../../protocols/resumption/constants.ts'
 import { resumes } from '../../protocols/resumption/handshake.ts'
-import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
@@ -142,27 +113,27 @@ export class LinkTable implements Links, LinkOwner {
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
       features: [
-        EXPIRED_KEYS_FEATURE,
-        JOBS_FEATURE,
-        INTERRUPTIONS_FEATURE,
-        RETRY_ADVICE_FEATURE,
-        JOB_WAITS_FEATURE,
-        JOB_RETRY_AT_FEATURE,
-        JOB_UNITS_FEATURE,
-        ERROR_DETAILS_FEATURE,
-        TYPED_ARRAYS_FEATURE,
-        RUNS_FEATURE,
-        COMPACT_FEATURE,
-        REPLICATED_JOBS_FEATURE,
-        LARGE_WINDOWS_FEATURE,
-        SENDER_PAUSES_FEATURE,
-        WAIT_PROBES_FEATURE,
-        HEARTBEATS_FEATURE,
-        PROGRESS_FEATURE,
-        CLOCK_FEATURE,
-        BUSY_RESPONSES_FEATURE,
-        HANDLER_REPORTS_FEATURE,
-        ...(this.reconnections.isEnabled ? [RESUME_FEATURE] : [])
+        'expired-keys',
+        'jobs',
+        'interruptions',
+        'retry-advice',
+        'job-waits',
+        'job-retry-at',
+        'job-units',
+        'error-details',
+        'typed-arrays',
+        'publication-runs',
+        'compact-publications',
+        'replicated-jobs',
+        'large-windows',
+        'sender-pauses',
+        'wait-probes',
+        'heartbeats',
+        'progress',
+        'broadcast-clock',
+        'busy-responses',
+        'handler-reports',
+        ...(this.reconnections.isEnabled ? ['resume'] : [])
       ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
