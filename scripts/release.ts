@@ -13,8 +13,8 @@ export const RELEASE_0_2 = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
 export const RELEASE_0_3 = '4290d05de3e325f6a3de7adf5256bf1bf3bc8321'
 export const RELEASE_0_4 = '9435899f9d077cac434063b4f0a4435e05697622'
 export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4]
-/** Benchmarks compare the working tree with this release. */
-export const LATEST_RELEASE: string = RELEASES.at(-1)!
+/** 0.5.0. Benchmarks compare the working tree with this release. */
+export const LATEST_RELEASE = '3d1718cee1e23de5aa5b277402e8a37457938d09'
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'
