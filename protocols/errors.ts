@@ -33,6 +33,7 @@ const CODES = {
   ERR_VALIDATION: ['FormatError', false],
   ERR_INVALID_TOPIC: ['FormatError', false],
   ERR_UNSUPPORTED: ['ConfigError', false],
+  ERR_INCOMPATIBLE: ['ConfigError', false],
   ERR_PROTOCOL: ['ProtocolError', false],
   ERR_TERMINATED: ['DeliveryError', false],
   ERR_POISON: ['DeliveryError', false],

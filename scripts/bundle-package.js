@@ -14,10 +14,7 @@ import { NATIVE, writeLoaders } from './bundle-loaders.js'
 import { packageFolderOf, recordBundled } from './bundled-packages.js'
 import { startupChunkOf } from './startup-chunks.js'
 
-const PROTOCOLS = readdirSync('protocols').map((name) => `protocols/${name}/index`)
-const ENTRIES = ['src/index', 'src/testing/index', 'src/ai/index', 'src/cli/main', ...PROTOCOLS].filter((it) =>
-  existsSync(`${it}.ts`)
-)
+const ENTRIES = ['src/index', 'src/testing/index', 'src/ai/index', 'src/cli/main', 'protocols/distributed-erlang/index']
 const { dependencies, peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
 /** These are installed for their types or for the application, and have no state or classes to share with it. */
 const ALSO_BUNDLED = ['valibot', 'it-pipe']

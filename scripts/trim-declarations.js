@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 
-const ENTRY = /^dist\/(src|src\/testing|src\/ai|protocols\/[^/]+)\/index\.d\.ts$/
+const ENTRY = /^dist\/(src|src\/testing|src\/ai|protocols\/distributed-erlang)\/index\.d\.ts$/
 const RELATIVE_IMPORT = /(?:from |import[ (])['"](\.[^'"]+)\.[jt]s['"]/g
 /** The core package does not install the OpenTelemetry SDK. Its exporter type is then `any` instead of an error. */
 const OPTIONAL_TYPE = /^.*['"]@opentelemetry\//gm

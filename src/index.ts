@@ -2,31 +2,27 @@
 
 import './system/assert-node-version.ts'
 
-export {
-  type Causality,
-  type Characteristics,
-  characteristicsOf,
-  createMessage,
-  type Delivery,
-  type DeliveryGuarantee,
-  decode,
-  encode,
-  type Format,
-  fromCloudEvent,
-  type Latency,
-  type Message,
-  messageTypes,
-  type Ordering,
-  type Pattern,
-  type Priority,
-  type QosRequirements,
-  type RoutingMetadata,
-  type SecurityContext,
-  type TraceContext,
-  toCloudEvent,
-  VectorClock,
-  vectorClock
-} from '../protocols/envelope/index.ts'
+export { fromCloudEvent, toCloudEvent } from '../protocols/envelope/cloudevents.ts'
+export { decode, encode } from '../protocols/envelope/codec.ts'
+export { createMessage } from '../protocols/envelope/message/create.ts'
+export type {
+  Causality,
+  Characteristics,
+  Delivery,
+  DeliveryGuarantee,
+  Format,
+  Latency,
+  Message,
+  Ordering,
+  Pattern,
+  Priority,
+  QosRequirements,
+  RoutingMetadata,
+  SecurityContext,
+  TraceContext
+} from '../protocols/envelope/message/message.ts'
+export { characteristicsOf, messageTypes } from '../protocols/envelope/message/taxonomy.ts'
+export { VectorClock, vectorClock } from '../protocols/envelope/message/vector-clock.ts'
 export { type ErrorCode, MeshError, RemoteError } from '../protocols/errors.ts'
 export type {
   AgentReport,
@@ -254,17 +250,9 @@ export type { MailboxLimits, RetentionLimits } from './base/limits.ts'
 export type { ConnectionTransport } from './base/ports.ts'
 export type { CausalEvent } from './causality/driver.ts'
 export type { Consistency as ReadConsistency } from './consensus/client/types.ts'
-export type {
-  /** @deprecated Use `ApplyContext`. */
-  ApplyContext as Applying
-} from './consensus/core/state/types.ts'
 export type { ControlPlanePhase, GroupEvent } from './consensus/events.ts'
 export type { ConsensusEvent, RecoveryPhase, RecoveryStatus } from './consensus/replica/types.ts'
 export type { SequencerEvent } from './consensus/total-order/sequencer.ts'
-export type {
-  /** @deprecated Use `ProposeResult`. */
-  ProposeResult as Proposed
-} from './consensus/types.ts'
 export type {
   DeliveryEvent,
   JobsWaitingEvent,
@@ -273,10 +261,6 @@ export type {
   SequenceResetEvent,
   WaitReason
 } from './delivery/events.ts'
-export type {
-  /** @deprecated Use `DeadLetter`. */
-  DeadLetter as Letter
-} from './delivery/sender/dead-letters/dead-letters.ts'
 export type { LostItem, StageFailure } from './delivery/sender/dead-letters/lost-item.ts'
 export type { ErlangConfig, ErlangOptions, ErlangPeerOptions, ErlangTlsOptions } from './gateways/erlang/config.ts'
 export type { Http2Config } from './gateways/http2/config.ts'
@@ -320,10 +304,6 @@ export type { LinkEvent } from './links/link-table.ts'
 export type { GoneReason, ReconnectionEvent } from './links/resumption/reconnections.ts'
 export type { DuplicateIdentityEvent, PeersForgottenEvent } from './membership/types.ts'
 export type { LinkFormat } from './messaging/outgoing/data-formats.ts'
-export type {
-  /** @deprecated Use `PublishResult`. */
-  PublishResult as Evidence
-} from './messaging/types.ts'
 export type { MisbehaviourLimits } from './network/core/misbehaviour-tracker.ts'
 export type { AdmissionLimits, RelayConfig } from './network/core/options.ts'
 export type { Libp2pModules } from './network/modules.ts'
@@ -348,8 +328,6 @@ export type { PipelineSource } from './pipeline/process.ts'
 export type { ItemOptions } from './pipeline/submission.ts'
 export type { OrderedEvent } from './pubsub/common/ordered-types.ts'
 export type {
-  /** @deprecated Use `LogOffset`. */
-  LogOffset as LogPlace,
   PubSubEvent,
   RedirectTarget,
   SubscriptionStats
@@ -360,10 +338,6 @@ export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
 export type { EjectionEvent } from './routing/core/outlier-detector.ts'
 export type { PeerEvent, SkipEvent } from './routing/events.ts'
-export type {
-  /** @deprecated Use `AccessPolicy`. */
-  AccessPolicy as RulesInForce
-} from './security/authorization/access-policy.ts'
 export type { AuthorityEvent } from './security/authorization/events.ts'
 export type { PolicyRule } from './security/core/policy.ts'
 export type { HostEvent, Hosts, Invitation, InviteOptions } from './security/hosts/types.ts'

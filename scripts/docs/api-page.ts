@@ -31,9 +31,8 @@ const SECTIONS: [title: string, pattern: RegExp][] = [
 
 export function apiPage(): string {
   const all = publicExports().sort((a, b) => a.name.localeCompare(b.name, 'en'))
-  const current = all.filter(({ deprecated }) => !deprecated)
-  const names = new Map(current.map(({ declaration, name }) => [declaration, name]))
-  const grouped = Map.groupBy(current, ({ name, declaration }) =>
+  const names = new Map(all.map(({ declaration, name }) => [declaration, name]))
+  const grouped = Map.groupBy(all, ({ name, declaration }) =>
     SECTIONS.findLast(([, pattern]) => pattern.test(`${declaration.source.path}:${name}`))
   )
   const blocks = [INTRODUCTION, SECTIONS.map(([title]) => `- ${link(title)}`).join('\n')]
@@ -42,13 +41,6 @@ export function apiPage(): string {
     blocks.push(`## ${section[0]}`, entries.map(({ name }) => link(name)).join(', '))
     blocks.push(...entries.flatMap((entry) => describe(entry, names)))
   }
-  const aliases = all
-    .filter(({ deprecated }) => deprecated)
-    .map(({ name, declaration }) => {
-      const successor = names.get(declaration)
-      return `- \`${name}\`: ${successor ? `use ${link(successor)}.` : markdown(declaration.doc)}`
-    })
-  blocks.push('## Deprecated names', aliases.join('\n'))
   return `${blocks.filter(Boolean).join('\n\n')}\n`
 }
 
@@ -103,7 +95,7 @@ function oneLine(signature: string): string {
 
 function markdown(doc: string): string {
   const [text = '', ...examples] = doc.split('@example')
-  const prose = text.replaceAll('](docs/', '](').replace('@deprecated', 'Deprecated.')
+  const prose = text.replaceAll('](docs/', '](')
   return [prose.trim(), ...examples.map(code)].join('\n\n')
 }
 

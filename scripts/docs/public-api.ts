@@ -8,15 +8,14 @@ export interface Export {
   name: string
   declaration: Declaration
   typeOnly: boolean
-  deprecated: boolean
 }
 
 export function publicExports(): Export[] {
   return ENTRY_POINTS.map(Source.of).flatMap((entry) =>
-    Array.from(entry.exported).flatMap(([name, { typeOnly, doc }]) => {
+    Array.from(entry.exported).flatMap(([name, { typeOnly }]) => {
       const declaration = entry.resolve(name)
       if (declaration === undefined) return []
-      return { name, declaration, typeOnly, deprecated: `${doc}${declaration.doc}`.includes('@deprecated') }
+      return { name, declaration, typeOnly }
     })
   )
 }

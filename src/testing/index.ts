@@ -10,7 +10,3 @@ export type { Trace } from './trace.ts'
 // Former names, kept for compatibility.
 
 export type { Damage } from '../storage/folder/integrity.ts'
-export type {
-  /** @deprecated Use `NetworkConditions`. */
-  NetworkConditions as Conditions
-} from './medium.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readDelegation, writeDelegation } from '../../protocols/delegation/index.ts'
+import { readDelegation, writeDelegation } from '../../protocols/delegation/codec.ts'
 import type { Node } from '../../src/index.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type NodeInternals, openInternals } from '../kit/node-internals.ts'

@@ -1,13 +1,8 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { lpStream } from '@libp2p/utils'
-import {
-  decodeReply,
-  decodeTicket,
-  encodeRequest,
-  encodeTicket,
-  INVITATIONS
-} from '../../protocols/invitations/index.ts'
+import { decodeReply, decodeTicket, encodeRequest, encodeTicket } from '../../protocols/invitations/codec.ts'
+import { INVITATIONS } from '../../protocols/invitations/constants.ts'
 import { ADMISSION } from '../../protocols/roles/constants.ts'
 import { createNode } from '../../src/index.ts'
 import { RawPeer } from '../kit/raw-peer.ts'

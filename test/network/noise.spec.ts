@@ -6,7 +6,6 @@ import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import { AbstractMessageStream, byteStream, type SendResult } from '@libp2p/utils'
 import fc from 'fast-check'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { LARGE_MESSAGES } from '../../protocols/large-messages/constants.ts'
 import { cipher } from '../../src/network/crypto/cipher.ts'
 import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { loadSodium } from '../../src/network/crypto/sodium.ts'
@@ -197,15 +196,11 @@ describe('NoiseEncrypter', () => {
   }
 
   const ours = (given: NoiseComponents) => new NoiseEncrypter(given)
-  const extensions = { webtransportCerthashes: [], streamMuxers: ['/yamux/1.0.0', LARGE_MESSAGES] }
-  const offering = noise({ extensions })
   const overhead = 2 * (2 + 16)
 
   for (const [behaviour, dialler, listener] of [
     ['dials the Noise package', ours, noise()],
     ['answers the Noise package', noise(), ours],
-    ['ignores the extension that an older listener offers', ours, offering],
-    ['ignores the extension that an older dialler offers', offering, ours],
     ['uses standard messages with itself', ours, ours]
   ] as const) {
     it(`${behaviour}, with data right behind the handshake`, async () => {

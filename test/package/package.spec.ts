@@ -128,18 +128,13 @@ console.log(mesh.nodes.map((node) => node.peers().length).join())
 await mesh[Symbol.asyncDispose]()
 `
 
-/** Prints every subpath without exports. */
-const subpaths = `
-for (const name of process.argv.slice(2)) {
-  const found = await import('phoenix-mesh/protocols/' + name)
-  if (Object.keys(found).length === 0) console.log(name)
-}
+const erlangMarks = `
+console.log(Object.keys(await import('phoenix-mesh/protocols/distributed-erlang')).join())
 `
 
 /** Prints whether the entry points share their classes, and the first frame of an error's stack. */
 const bundled = `
-import { MeshError } from 'phoenix-mesh'
-import { decode } from 'phoenix-mesh/protocols/envelope'
+import { decode, MeshError } from 'phoenix-mesh'
 import { createMesh } from 'phoenix-mesh/testing'
 const errors = [await createMesh({ nodes: -1 }).catch((error) => error)]
 try {
@@ -287,7 +282,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       'features.js': features,
       'bridges.js': bridges,
       'simulation.js': simulation,
-      'subpaths.js': subpaths,
+      'erlang-marks.js': erlangMarks,
       'bundled.js': bundled,
       'typed.ts': typed,
       'readme.js': readme,
@@ -513,11 +508,8 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     }
   })
 
-  it('exports each protocol under its name', async () => {
-    const entries = await readdir(join(root, 'protocols'), { withFileTypes: true })
-    const names = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name)
-    assert.ok(names.length >= 8, names.join())
-    assert.equal(await inProject(process.execPath, 'subpaths.js', ...names), '')
+  it('exports the marks for Erlang terms', async () => {
+    assert.equal(await inProject(process.execPath, 'erlang-marks.js'), 'atom,tuple')
   })
 
   it('provides types that compile in strict mode', () => checkTypes(project, 'typed.ts'))

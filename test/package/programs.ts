@@ -156,10 +156,10 @@ process.exit()
 /** Valid in a CommonJS project. Compiled and run, it prints "true function". */
 export const commonJs = `
 import { createNode, MeshError } from 'phoenix-mesh'
-import { decode } from 'phoenix-mesh/protocols/envelope'
+import { atom } from 'phoenix-mesh/protocols/distributed-erlang'
 import { createMesh } from 'phoenix-mesh/testing'
 // @ts-expect-error a configuration key that does not exist
-createNode({ nonsense: 1 }).catch((error) => console.log(error instanceof MeshError, typeof decode))
+createNode({ nonsense: 1 }).catch((error) => console.log(error instanceof MeshError, typeof atom))
 // @ts-expect-error not a number of nodes
 export const mesh = () => createMesh({ nodes: 'two' })
 `

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { decode, encode } from '../../protocols/envelope/index.ts'
+import { decode, encode } from '../../protocols/envelope/codec.ts'
 import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { LinkTable } from '../../src/links/link-table.ts'

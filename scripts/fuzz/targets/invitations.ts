@@ -1,15 +1,17 @@
 /** Fuzz targets for tickets, the issuer's calls and the mesh file. */
 
 import zlib from 'node:zlib'
-import * as invitations from '../../../protocols/invitations/index.ts'
+import * as invitations from '../../../protocols/invitations/codec.ts'
+import { SECRET_BYTES } from '../../../protocols/invitations/constants.ts'
+import type { IssuerReply, IssuerRequest, Ticket, TicketInfo } from '../../../protocols/invitations/messages.ts'
 import { encodeMeshFile, parseMeshFile } from '../../../src/security/hosts/mesh-file.ts'
 import { type Target, target } from './target.ts'
 
 const issuer = '12D3KooWRRmckCUzbFNejrButRvfpsqeTeJJEKRjab1Rch2Hs1jA'
-const secret = new Uint8Array(invitations.SECRET_BYTES)
+const secret = new Uint8Array(SECRET_BYTES)
 const addresses = ['/dns/mesh.example.com/tcp/4001']
-const ticket: invitations.Ticket = { secret, issuer, expiresAt: 1e12, addresses }
-const info: invitations.TicketInfo = { id: 'a', role: 'w', reusable: false, state: 'valid', uses: 0, expiresAt: 1 }
+const ticket: Ticket = { secret, issuer, expiresAt: 1e12, addresses }
+const info: TicketInfo = { id: 'a', role: 'w', reusable: false, state: 'valid', uses: 0, expiresAt: 1 }
 const START = 'phxticket1_'
 
 /** Adds a matching length and checksum, which mutations of the text would almost never have. */
@@ -35,7 +37,7 @@ export const tickets: readonly Target[] = [
     values: [ticket],
     codes: ['ERR_CONFIG']
   }),
-  target<invitations.IssuerRequest>({
+  target<IssuerRequest>({
     name: 'issuer request',
     read: invitations.decodeRequest,
     write: invitations.encodeRequest,
@@ -48,7 +50,7 @@ export const tickets: readonly Target[] = [
       { kind: 'withdraw', id: 'a', removeHosts: false }
     ]
   }),
-  target<invitations.IssuerReply>({
+  target<IssuerReply>({
     name: 'issuer reply',
     read: invitations.decodeReply,
     write: invitations.encodeReply,

@@ -4,13 +4,8 @@
  */
 
 import { X509Certificate } from 'node:crypto'
-import {
-  decodeReply,
-  decodeTicket,
-  encodeRequest,
-  type IssuerReply,
-  type IssuerRequest
-} from '../../../protocols/invitations/index.ts'
+import { decodeReply, decodeTicket, encodeRequest } from '../../../protocols/invitations/codec.ts'
+import type { IssuerReply, IssuerRequest } from '../../../protocols/invitations/messages.ts'
 import { Issuer } from '../../../src/security/hosts/issuer.ts'
 import { contentOf, type ListContent } from '../../../src/system/tls/x509.ts'
 import type { SimulationRun } from '../simulation-run.ts'

@@ -1,6 +1,8 @@
 /** Encodes, signs and verifies the records of a secure channel. */
 
-import { HASH_BYTES, rootOf, signingInput } from '../../../protocols/proof/index.ts'
+import { signingInput } from '../../../protocols/proof/codec.ts'
+import { HASH_BYTES } from '../../../protocols/proof/constants.ts'
+import { rootOf } from '../../../protocols/proof/tree.ts'
 import { MAX_MESSAGES, Protection, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import { unpooled } from '../../base/unpooled.ts'
 import { verifies } from '../keys/certificate.ts'

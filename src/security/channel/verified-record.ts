@@ -2,7 +2,10 @@
 
 import type { Proven, WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { SecurityContext } from '../../../protocols/envelope/message/message.ts'
-import { branchOf, encodeProof, HASH_BYTES, leafOfMessage, statementOf } from '../../../protocols/proof/index.ts'
+import { encodeProof } from '../../../protocols/proof/codec.ts'
+import { HASH_BYTES } from '../../../protocols/proof/constants.ts'
+import { leafOfMessage, statementOf } from '../../../protocols/proof/leaf.ts'
+import { branchOf } from '../../../protocols/proof/tree.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { Session } from './session.ts'
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { type Grant, readDelegation, writeDelegation } from '../../../protocols/delegation/index.ts'
+import { readDelegation, writeDelegation } from '../../../protocols/delegation/codec.ts'
+import type { Grant } from '../../../protocols/delegation/messages.ts'
 
 const name = fc.string({ minLength: 1, maxLength: 40, unit: 'grapheme' }).filter((text) => text.isWellFormed())
 const grant: fc.Arbitrary<Grant> = fc.record(

@@ -6,17 +6,9 @@ import { HeaderDecoder } from '../../../protocols/envelope/header/header-decoder
 import { HeaderEncoder } from '../../../protocols/envelope/header/header-encoder.ts'
 import { DataCode, type Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import { IdSource } from '../../../protocols/envelope/message/id.ts'
-import {
-  branchOf,
-  decodeProof,
-  encodeProof,
-  leafOf,
-  leafOfMessage,
-  rootOf,
-  signedBy,
-  signingInput,
-  statementOf
-} from '../../../protocols/proof/index.ts'
+import { decodeProof, encodeProof, signedBy, signingInput } from '../../../protocols/proof/codec.ts'
+import { leafOf, leafOfMessage, statementOf } from '../../../protocols/proof/leaf.ts'
+import { branchOf, rootOf } from '../../../protocols/proof/tree.ts'
 
 const sender = {
   source: 'phoenix://peer/planner',

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import fc from 'fast-check'
-import { ARITY, branchOf, HASH_BYTES, rootAbove, rootOf } from '../../../protocols/proof/index.ts'
+import { ARITY, HASH_BYTES } from '../../../protocols/proof/constants.ts'
+import { branchOf, rootAbove, rootOf } from '../../../protocols/proof/tree.ts'
 
 const leafAt = (leaves: Buffer, index: number): Buffer => leaves.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES)
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { MeshError } from '../../../protocols/errors.ts'
-import * as codec from '../../../protocols/publish-subscribe/index.ts'
+import * as codec from '../../../protocols/publish-subscribe/codec.ts'
 
 const bytes = fc.uint8Array({ maxLength: 300 })
 const count = fc.maxSafeNat()

@@ -1,18 +1,19 @@
 import assert from 'node:assert/strict'
-import { decodeRepair, encodeRepair } from '../../../protocols/publish-subscribe/codec.ts'
+import { BatchWriter } from '../../../protocols/publish-subscribe/batch.ts'
 import {
+  decodeRepair,
+  encodeRepair,
+  packetToSign,
+  sealPacket,
+  signatureInput
+} from '../../../protocols/publish-subscribe/codec.ts'
+import {
+  channelName,
   FRAME,
   MAX_GOSSIP_BYTES,
   PUBLISH_SUBSCRIBE,
   REPAIR_SINCE_KEY
 } from '../../../protocols/publish-subscribe/constants.ts'
-import {
-  BatchWriter,
-  channelName,
-  packetToSign,
-  sealPacket,
-  signatureInput
-} from '../../../protocols/publish-subscribe/index.ts'
 import { channelOf } from '../../../src/base/core/topic.ts'
 import { codec, collect, createTestMesh, message, type TestNode } from '../mesh.ts'
 

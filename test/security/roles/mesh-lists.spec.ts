@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict'
-import {
-  decodeListMessage,
-  encodeListMessage,
-  LISTS,
-  ListKind,
-  type ListSummary,
-  MAX_LISTS
-} from '../../../protocols/roles/index.ts'
+import { decodeListMessage, encodeListMessage } from '../../../protocols/roles/codec.ts'
+import { LISTS, ListKind, MAX_LISTS } from '../../../protocols/roles/constants.ts'
+import type { ListSummary } from '../../../protocols/roles/messages.ts'
 import { ListCluster, type ListNode } from '../../../scripts/simulate/scenarios/revocation-lists/list-cluster.ts'
 import {
   type ListOptions,

@@ -1,3 +1,0 @@
-/** Exports of the connection check. */
-
-export * from './constants.ts'

@@ -1,5 +1,0 @@
-/** Exports of the consensus client protocol. */
-
-export * from './codec.ts'
-export * from './constants.ts'
-export type * from './messages.ts'

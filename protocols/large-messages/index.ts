@@ -1,3 +1,0 @@
-/** Exports of the withdrawn large-messages extension of Noise. */
-
-export * from './constants.ts'

@@ -1,3 +1,0 @@
-/** Exports of the rejoin check. */
-
-export * from './constants.ts'

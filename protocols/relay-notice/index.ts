@@ -1,4 +1,0 @@
-/** Exports of relay notices. */
-
-export * from './codec.ts'
-export * from './constants.ts'

@@ -1,4 +1,0 @@
-/** Exports of the request-response protocol. */
-
-export * from './codec.ts'
-export * from './constants.ts'

@@ -1,5 +1,0 @@
-/** Exports of resumable streams. */
-
-export * from './constants.ts'
-export * from './handshake.ts'
-export * from './records.ts'

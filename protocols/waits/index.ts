@@ -1,5 +1,0 @@
-/** Exports of wait reports. */
-
-export * from './codec.ts'
-export * from './constants.ts'
-export type * from './messages.ts'
