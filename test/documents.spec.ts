@@ -49,6 +49,7 @@ const DOCUMENTS = [
   'ARCHITECTURE.md',
   'SECURITY.md',
   'CONTRIBUTING.md',
+  'CHANGELOG.md',
   ...PAGES,
   'protocols/README.md',
   'protocols/minimal-client.md',
