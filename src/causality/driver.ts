@@ -17,6 +17,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
 import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Clock, Host, RandomSource, Timer } from '../base/ports.ts'
+import { isAway } from '../links/core/peer-state.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
@@ -98,8 +99,6 @@ export class CausalDriver implements LinkHandler {
   readonly #out: OrderedDispatcher
   readonly #sink = { push: (effect: CausalEffect<OrderedMessage>) => this.#perform(effect) }
   readonly #gone = new BoundedSet<string>(MAX_GONE)
-  /** The peers that were declared dead and are reconnecting. */
-  readonly #absent = new Set<string>()
   /** This node's incarnation when it began to send to each destination. */
   readonly #incarnations = new WeakMap<Destination, number>()
   readonly #unsubscribe: () => void
@@ -125,7 +124,7 @@ export class CausalDriver implements LinkHandler {
         isConnected: (peer) => host.isConnected(peer),
         isAway: (peer) => {
           links.reconnections.hasten(peer)
-          return links.reconnections.isAway(peer)
+          return isAway(links.reconnections.stateOf(peer))
         },
         isViewPartial: () => membership.partial,
         wallLead: () => clock.now() - clock.monotonic(),
@@ -143,8 +142,8 @@ export class CausalDriver implements LinkHandler {
       limits
     )
     this.#unsubscribe = membership.subscribe((event) => this.#member(event))
-    links.reconnections.subscribe(({ kind, peer }) => {
-      if (kind !== 'peer-reconnecting' && this.#absent.delete(peer) && kind === 'peer-gone') this.#forget(peer)
+    links.reconnections.onChange(({ peer, state, wasDeclaredDead }) => {
+      if (state === 'gone' && wasDeclaredDead) this.#forget(peer)
     })
     links.register(this)
   }
@@ -332,8 +331,7 @@ export class CausalDriver implements LinkHandler {
     if (event.kind === 'member-up') this.#gone.delete(peer)
     // Evicted only means that the view is full.
     if (event.kind !== 'member-down' || event.reason === 'evicted') return
-    if (event.reason === 'dead' && this.#components.links.reconnections.isReconnecting(peer)) this.#absent.add(peer)
-    else this.#forget(peer, false)
+    if (event.reason !== 'dead' || !this.#components.links.reconnections.isReconnecting(peer)) this.#forget(peer, false)
   }
 
   /** `mayBeBack` allows for a next process that has joined already. */

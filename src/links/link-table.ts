@@ -12,8 +12,8 @@ import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
 import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
-import type { AbsenceLimits } from './core/absence.ts'
 import { crowdedUntil } from './core/crowding.ts'
+import type { OutageLimits } from './core/peer-state.ts'
 import { deadlineError, type LinkDeadlines } from './deadlines.ts'
 import { DrainingLinks } from './draining-links.ts'
 import { FlushScheduler } from './flow/flush-scheduler.ts'
@@ -37,7 +37,7 @@ export interface LinkTableOptions {
   compressions?: readonly Compression[]
   limits: LinkLimits &
     LinkDeadlines &
-    Partial<AbsenceLimits> & {
+    Partial<OutageLimits> & {
       /** Inbound streams that one peer may have open. */
       streamsPerPeer: number
       /** The memory by which all windows together may grow. */

@@ -30,7 +30,7 @@ export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits'] & P
 export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing {
   readonly hello: Hello
   readonly limits: LinkLimits
-  readonly reconnections: Pick<Reconnections, 'canResume' | 'isReconnecting' | 'isSilent' | 'isSteady'>
+  readonly reconnections: Pick<Reconnections, 'canResume' | 'isReconnecting' | 'contactWith' | 'isSteady'>
   greeted(link: StreamLink, hello: Hello): void
   helloOf(peer: string): Hello | undefined
   linkClosed(link: StreamLink, error: Error | undefined): void
@@ -135,7 +135,9 @@ export class StreamLink implements Link {
   /** Whether the link is suspended, or will be unless its peer is heard soon. */
   get isInterrupted(): boolean {
     if (!this.canResume || this.closed) return false
-    return this.isSuspended || this.resumable?.isStalled === true || this.#owner.reconnections.isSilent(this.peer)
+    if (this.isSuspended || this.resumable?.isStalled === true) return true
+    // Unlike the state `silent`, this includes a link that is still dialling.
+    return this.#owner.reconnections.contactWith(this.peer)?.isSilent(this.now()) === true
   }
 
   /** See `Reconnections.isSteady`. */

@@ -65,8 +65,8 @@ export class StreamOpener {
     let since = clock.monotonic()
     const hasConnection = (): boolean =>
       host.connections(peer).some((open) => (transport ?? open.transport) === open.transport)
-    const wasAway = (): boolean =>
-      link.isSuspended || (handler.resumable === true && this.#reconnections.returnedAt(peer) > since)
+    const returnedAt = (): number => this.#reconnections.contactWith(peer)?.returnedAt ?? Number.NEGATIVE_INFINITY
+    const wasAway = (): boolean => link.isSuspended || (handler.resumable === true && returnedAt() > since)
     for (;;) {
       if (wasAway()) {
         await this.#reconnections.whenConnected(peer)

@@ -4,7 +4,8 @@ import type { Operation } from '../../protocols/jobs/messages.ts'
 import { affinity, hashText, memberHash } from '../base/core/hash.ts'
 import { afterStall, type WaitBounds } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
-import type { ReconnectionEvent, Reconnections } from '../links/resumption/reconnections.ts'
+import { isAway } from '../links/core/peer-state.ts'
+import type { PeerChange, Reconnections } from '../links/resumption/reconnections.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import { mayHandle } from './core/candidates.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
@@ -45,16 +46,17 @@ export class AbsentHosts {
   constructor(components: AbsentHostsComponents) {
     this.#components = components
     this.#waiters = new HostWaiters(components.clock)
-    components.reconnections.subscribe((event) => this.#peerChanged(event))
+    components.reconnections.onChange((change) => this.#peerChanged(change))
   }
 
-  #peerChanged({ kind, peer }: ReconnectionEvent): void {
+  #peerChanged({ peer, state }: PeerChange): void {
+    if (state === 'overdue') return
     const { clock, reconnections, announceTimeout } = this.#components
     const host = this.#hosts.get(peer)
-    const awayAt = (): number => (reconnections.isAway(peer) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
+    const awayAt = (): number => (isAway(reconnections.stateOf(peer)) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
     host?.expiry?.cancel()
-    if (kind === 'peer-gone') this.#hosts.delete(peer)
-    else if (kind === 'peer-reconnected' && host !== undefined)
+    if (state === 'gone') this.#hosts.delete(peer)
+    else if (state === 'up' && host !== undefined)
       host.expiry = afterStall(clock, announceTimeout, awayAt, () => this.#hosts.delete(peer))
     this.#checkSoon()
   }
@@ -112,7 +114,7 @@ export class AbsentHosts {
       router
         .group(name)
         ?.targets.keys()
-        .every((peer) => reconnections.isInOutage(peer)) === true
+        .every((peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer)) === true
     )
   }
 

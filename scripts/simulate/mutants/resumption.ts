@@ -53,7 +53,7 @@ export const resumption: readonly Mutant[] = [
     name: 'the longest outage leaves no time to dial',
     guarantee,
     scenario,
-    file: 'src/links/core/absence.ts',
+    file: 'src/links/core/peer-state.ts',
     find: 'Math.max(lostAt, heardAt + Math.min(REDIAL_MS, resumeTimeout))',
     replace: 'heardAt'
   },

@@ -1,7 +1,7 @@
 /** Bounds the memory that links keep for peers that are away or do not acknowledge. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { overBudget } from '../core/absence.ts'
+import { overBudget } from '../core/kept-budget.ts'
 import type { Reconnections } from './reconnections.ts'
 import type { ResumableChannel } from './resumable-channel.ts'
 

@@ -1,9 +1,9 @@
-/** Tracks the peers that are unreachable but not yet gone, dials them, and ends their links if they stay away. */
+/** Keeps the state of each peer, dials the lost ones, and ends their links if they stay away. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import type { Timer } from '../../base/ports.ts'
-import { type Absence, type AbsenceLimits, isSilent, stageOf } from '../core/absence.ts'
+import { type Absence, Contact, isAway, nextState, type OutageLimits, type PeerState } from '../core/peer-state.ts'
 import { ChannelResumer, type ChannelResumerOptions } from './channel-resumer.ts'
 
 const REVIEW_MS = 250
@@ -33,6 +33,14 @@ export type ReconnectionEvent =
   | { kind: 'peer-reconnected'; peer: string }
   | { kind: 'peer-gone'; peer: string; reason: GoneReason }
 
+/** A peer has entered a state. A silence begins and ends without an event. */
+export interface PeerChange {
+  readonly peer: string
+  readonly state: Exclude<PeerState, 'silent'>
+  /** Whether membership has declared the peer dead during this outage. */
+  readonly wasDeclaredDead: boolean
+}
+
 export interface SuspendedLink {
   readonly attached: boolean
   /** Called at each review once repeatable work may move. */
@@ -41,7 +49,7 @@ export interface SuspendedLink {
 }
 
 export interface ReconnectionsOptions extends ChannelResumerOptions {
-  readonly limits: ChannelResumerOptions['limits'] & AbsenceLimits
+  readonly limits: ChannelResumerOptions['limits'] & OutageLimits
   suspendedLinks(peer: string): SuspendedLink[]
   emit(event: ReconnectionEvent): void
 }
@@ -52,24 +60,28 @@ export interface PeerStanding {
   readonly record: { readonly addresses: readonly string[] }
 }
 
-/** A peer that can resume. Times are monotonic ms. */
-interface Contact {
-  heardAt: number
-  /** The end of its latest silence, and of its latest absence. */
-  spokeAgainAt: number
-  returnedAt: number
-  /** The connections that have closed since it was last heard. */
-  closesUnheard: number
+/** The parts of a member's record that are kept while it is awaited. */
+export interface AwaitedMember {
+  readonly peer: string
+  readonly incarnation: number
+  readonly name: string
+  readonly region: string | undefined
+  readonly zone: string | undefined
 }
 
 interface Reconnection extends Absence {
+  /** Set while the peer is outside the view. Membership may forget it before `resumeTimeout` ends. */
+  departed: AwaitedMember | undefined
   neededAt: number
   dial: AbortController | undefined
   /** Resolves when the peer has a connection again, or is gone. */
   connected: PromiseWithResolvers<void> | undefined
 }
 
-/** Invariant: each `peer-reconnecting` is followed by one `peer-reconnected` or `peer-gone`, unless the node stops. */
+/**
+ * Invariant: a peer that becomes `reconnecting` later becomes `up` or `gone` exactly once, unless the node stops. It may
+ * be `overdue` in between. Only a peer that can resume is ever silent, reconnecting or overdue.
+ */
 export class Reconnections {
   readonly channels: ChannelResumer
   /** Set by membership. */
@@ -80,7 +92,7 @@ export class Reconnections {
   readonly #absent = new Map<string, Reconnection>()
   /** The peers that are absent or have a suspended channel, with the time of their first review. */
   readonly #watched = new Map<string, number>()
-  readonly #listeners = new Set<(event: ReconnectionEvent) => void>()
+  readonly #listeners = new Set<(change: PeerChange) => void>()
   /** Stands for all peers together. Their silence is this node's own outage. */
   readonly #anyPeer: Contact
   #timer: Timer | undefined
@@ -89,7 +101,7 @@ export class Reconnections {
 
   constructor(options: ReconnectionsOptions) {
     this.#options = options
-    this.#anyPeer = newContact(options.clock.monotonic())
+    this.#anyPeer = new Contact(options.limits, options.clock.monotonic())
     this.channels = new ChannelResumer(options, (peer) => this.changed(peer))
     if (this.isEnabled) this.channels.listen()
   }
@@ -110,17 +122,37 @@ export class Reconnections {
     return this.#anyPeer.spokeAgainAt
   }
 
+  /** Whether this node hears no peer, or has only just begun to hear one again. */
+  get isIsolated(): boolean {
+    return !this.#anyPeer.isUnbroken(this.#options.clock.monotonic())
+  }
+
+  /** The peers that are reconnecting or overdue. */
   peers(): string[] {
     return [...this.#absent.keys()]
   }
 
+  /** Those of `peers()` that have dropped out of the view. */
+  departed(): AwaitedMember[] {
+    return [...this.#absent.values()].flatMap(({ departed }) => departed ?? [])
+  }
+
+  stateOf(peer: string): PeerState {
+    const absence = this.#absent.get(peer)
+    if (absence !== undefined) return absence.state
+    if (this.#gone.has(peer)) return 'gone'
+    const { clock, host } = this.#options
+    return this.contactWith(peer)?.isSilent(clock.monotonic()) && host.isConnected(peer) ? 'silent' : 'up'
+  }
+
+  /** Whether the state is `reconnecting` or `overdue`. It reads no clock, so it suits the path of each message. */
   isReconnecting(peer: string): boolean {
     return this.#absent.has(peer)
   }
 
-  /** When the peer's latest absence ended, in monotonic ms. */
-  returnedAt(peer: string): number {
-    return this.#contacts.get(peer)?.returnedAt ?? Number.NEGATIVE_INFINITY
+  /** Undefined unless the peer can resume. */
+  contactWith(peer: string): Readonly<Contact> | undefined {
+    return this.#contacts.get(peer)
   }
 
   /** Whether this node would wait for the peer. */
@@ -128,50 +160,41 @@ export class Reconnections {
     return !this.#isStopped && this.#contacts.has(peer) && this.standingOf(peer)?.state !== 'left'
   }
 
-  /** Whether an outage may have begun that has not closed a connection yet, or has only just ended. */
-  isSilent(peer: string): boolean {
-    const contact = this.#contacts.get(peer)
-    const now = this.#options.clock.monotonic()
-    // Membership closes a silent connection, but only if the peer speaks its protocol.
-    if (contact === undefined || now - contact.heardAt > this.#options.limits.resumeTimeout + DIAL_MS) return false
-    return isSilent(contact.heardAt, now, this.#options.limits) || now - contact.spokeAgainAt < 2 * REVIEW_MS
-  }
-
-  /** Whether the peer is reconnecting, or silent on an open connection. Neither state lasts. */
-  isAway(peer: string): boolean {
-    return this.isReconnecting(peer) || (this.isSilent(peer) && this.#options.host.isConnected(peer))
-  }
-
   /** Whether work may move to the peer. Peers leave and return one by one in a shared outage, which is no reason to move. */
   isSteady(peer: string): boolean {
     const { host, clock, limits } = this.#options
     const state = this.standingOf(peer)?.state
-    if (peer === host.peer || (state === undefined && !this.#contacts.has(peer))) return true
+    const contact = this.#contacts.get(peer)
+    if (peer === host.peer || (state === undefined && contact === undefined)) return true
     if (this.#absent.has(peer) || state === 'suspect' || this.isIsolated) return false
-    return clock.monotonic() - this.returnedAt(peer) > limits.failureTimeout
+    return contact === undefined || clock.monotonic() - contact.returnedAt > limits.failureTimeout
   }
 
-  /** Whether this node waits for the peer, or has only just stopped waiting because it is back. */
+  /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
+  onChange(listener: (change: PeerChange) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** @deprecated */
+  isAway(peer: string): boolean {
+    return isAway(this.stateOf(peer))
+  }
+
+  /** @deprecated */
   isInOutage(peer: string): boolean {
     return this.canResume(peer) && !this.isSteady(peer)
   }
 
-  /** Whether the peer has left, refused or timed out, and has shown no sign of life since. False for an unknown peer. */
+  /** @deprecated */
   isGone(peer: string): boolean {
-    return this.#gone.has(peer)
+    return this.stateOf(peer) === 'gone'
   }
 
-  /** Whether this node hears no peer, or has only just begun to hear one again. */
-  get isIsolated(): boolean {
-    const { clock, limits } = this.#options
-    const now = clock.monotonic()
-    return isSilent(this.#anyPeer.heardAt, now, limits) || now - this.onlineSince <= limits.failureTimeout
-  }
-
-  /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
-  subscribe(listener: (event: ReconnectionEvent) => void): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+  /** @deprecated */
+  subscribe(listener: (event: { kind: ReconnectionEvent['kind']; peer: string }) => void): () => void {
+    const kinds = { up: 'peer-reconnected', reconnecting: 'peer-reconnecting', gone: 'peer-gone' } as const
+    return this.onChange(({ peer, state }) => state === 'overdue' || listener({ kind: kinds[state], peer }))
   }
 
   /** Undefined unless the peer is reconnecting and has no connection. Also resolves if the peer is gone. */
@@ -186,9 +209,9 @@ export class Reconnections {
   /** Records whether the peer's current process can resume. */
   met(peer: string, canResume: boolean): void {
     if (!this.isEnabled) return
-    const { clock } = this.#options
+    const { clock, limits } = this.#options
     this.#gone.delete(peer)
-    if (canResume) this.#contacts.touch(peer, this.#contacts.get(peer) ?? newContact(clock.monotonic()))
+    if (canResume) this.#contacts.touch(peer, this.#contacts.get(peer) ?? new Contact(limits, clock.monotonic()))
     else if (this.#contacts.delete(peer)) this.gone(peer, 'restarted')
     this.changed(peer)
   }
@@ -199,15 +222,26 @@ export class Reconnections {
   }
 
   heard(peer: string, now: number): void {
-    this.#hear(this.#anyPeer, now)
-    this.#hear(this.#contacts.get(peer), now)
+    this.#anyPeer.heard(now)
+    this.#contacts.get(peer)?.heard(now)
   }
 
-  #hear(contact: Contact | undefined, now: number): void {
-    if (contact === undefined) return
-    if (isSilent(contact.heardAt, now, this.#options.limits)) contact.spokeAgainAt = now
-    contact.heardAt = now
-    contact.closesUnheard = 0
+  /** The member has entered the view, which reports no restart of a member that was outside it. */
+  memberUp({ peer, incarnation }: AwaitedMember): void {
+    const absence = this.#absent.get(peer)
+    if (absence === undefined || (absence.departed?.incarnation ?? incarnation) === incarnation) {
+      if (absence !== undefined) absence.departed = undefined
+      this.changed(peer)
+    } else this.gone(peer, 'restarted')
+  }
+
+  /** The member has dropped out of the view, although its process may still run. */
+  memberMissing(member: AwaitedMember, wasDeclaredDead: boolean): void {
+    if (wasDeclaredDead) this.lost(member.peer)
+    const absence = this.#absent.get(member.peer)
+    if (absence === undefined) return
+    absence.departed = member
+    absence.wasDeclaredDead ||= wasDeclaredDead
   }
 
   /** Keeps a reconnecting peer being dialled, because a call waits for it. */
@@ -225,21 +259,22 @@ export class Reconnections {
   }
 
   /** Starts to wait for the peer, if it can resume. */
-  lost(peer: string, wasDeclaredDead = false): void {
-    const known = this.#absent.get(peer)
-    if (known !== undefined) known.wasDeclaredDead ||= wasDeclaredDead
-    else if (this.canResume(peer)) {
+  lost(peer: string): void {
+    if (!this.#absent.has(peer) && this.canResume(peer)) {
       const lostAt = this.#options.clock.monotonic()
-      const { heardAt } = this.#contacts.get(peer)!
-      this.#absent.set(peer, {
+      const absence: Reconnection = {
+        state: 'reconnecting',
         lostAt,
-        heardAt,
-        wasDeclaredDead,
+        heardAt: this.#contacts.get(peer)!.heardAt,
+        wasDeclaredDead: false,
+        departed: undefined,
         neededAt: lostAt,
         dial: undefined,
         connected: undefined
-      })
-      this.#emit({ kind: 'peer-reconnecting', peer })
+      }
+      this.#absent.set(peer, absence)
+      this.#notify(peer, 'reconnecting', absence)
+      this.#options.emit({ kind: 'peer-reconnecting', peer })
     }
     this.changed(peer)
   }
@@ -253,10 +288,12 @@ export class Reconnections {
     // A link that has sent nothing can open to the new process.
     const links = this.#options.suspendedLinks(peer).filter((link) => link.attached || reason !== 'restarted')
     // An ordinary dial that began in the outage may hang for seconds, and would delay the calls to the new process.
-    const wasAbsent = this.#endAbsence(peer, reason === 'restarted')
+    const absence = this.#endAbsence(peer, reason === 'restarted')
     const code = 'ERR_PEER_UNREACHABLE'
     for (const link of links) link.abort(new MeshError(code, `Peer ${peer} ${GONE[reason]}.`, { details: { peer } }))
-    if (wasAbsent) this.#emit({ kind: 'peer-gone', peer, reason })
+    if (absence === undefined) return
+    this.#notify(peer, 'gone', absence)
+    this.#options.emit({ kind: 'peer-gone', peer, reason })
   }
 
   /** Reviews the peer soon. A closing connection ends its streams first, so the host's state may still change. */
@@ -314,14 +351,22 @@ export class Reconnections {
     if (this.#isBack(peer, absence)) {
       this.#contacts.get(peer)!.returnedAt = now
       this.#endAbsence(peer)
-      this.#emit({ kind: 'peer-reconnected', peer })
+      this.#notify(peer, 'up', absence)
+      this.#options.emit({ kind: 'peer-reconnected', peer })
       return
     }
     const isDialable = isConnected || this.#isDialable(peer)
-    const stage = stageOf(absence, now, limits, { isDialable, isDraining: this.#isDraining })
-    if (stage === 'overdue') for (const link of suspendedLinks(peer)) link.overdue()
-    if (stage === 'expired') this.gone(peer, 'timeout')
-    else this.#dialIfNeeded(peer, absence, now)
+    const state = nextState(absence, now, limits, { isDialable, isDraining: this.#isDraining })
+    if (state === 'gone') {
+      this.gone(peer, 'timeout')
+      return
+    }
+    if (state !== absence.state) {
+      absence.state = state
+      this.#notify(peer, state, absence)
+    }
+    if (state === 'overdue') for (const link of suspendedLinks(peer)) link.overdue()
+    this.#dialIfNeeded(peer, absence, now)
   }
 
   #dialIfNeeded(peer: string, absence: Reconnection, now: number): void {
@@ -356,27 +401,18 @@ export class Reconnections {
     if (outcome === 'refused' && !signal.aborted && this.#absent.get(peer) === absence) this.gone(peer, 'refused')
   }
 
-  #endAbsence(peer: string, keepsDialling = false): boolean {
+  #endAbsence(peer: string, keepsDialling = false): Absence | undefined {
     const absence = this.#absent.get(peer)
     const dial = absence?.dial
     if (keepsDialling && dial !== undefined) this.#options.clock.after(DIAL_MS, () => dial.abort())
     else dial?.abort()
     absence?.connected?.resolve()
     this.#watched.delete(peer)
-    return this.#absent.delete(peer)
+    this.#absent.delete(peer)
+    return absence
   }
 
-  #emit(event: ReconnectionEvent): void {
-    for (const listener of this.#listeners) listener(event)
-    this.#options.emit(event)
-  }
-}
-
-function newContact(now: number): Contact {
-  return {
-    heardAt: now,
-    closesUnheard: 0,
-    spokeAgainAt: Number.NEGATIVE_INFINITY,
-    returnedAt: Number.NEGATIVE_INFINITY
+  #notify(peer: string, state: PeerChange['state'], { wasDeclaredDead }: Absence): void {
+    for (const listener of this.#listeners) listener({ peer, state, wasDeclaredDead })
   }
 }
