@@ -21,6 +21,8 @@ const HELLO = f.map({
   runtime: f.unchecked<string | undefined>(),
   /** Optional protocol extensions that its sender implements. */
   features: f.unchecked<readonly string[] | undefined>(),
+  /** Whether the sender accepts resumable streams. Default: false. */
+  resumes: f.optional(f.flag),
   /** The random id of the sender's store. It changes when the node starts with an empty disk. */
   store: f.optional(f.matching(/^[\da-f]{32}$/))
 })

@@ -1,16 +1,10 @@
 /** Encodes and decodes the two fixed-size messages that move a resumable stream to a new libp2p stream. */
 
 import { MeshError } from '../errors.ts'
-import type { Hello } from '../framing/messages.ts'
-import { RESUME_FEATURE, TICKET_BYTES } from './constants.ts'
+import { TICKET_BYTES } from './constants.ts'
 
 export const RESUME_REQUEST_BYTES = TICKET_BYTES + 16
 export const RESUME_ANSWER_BYTES = 9
-
-/** Whether the sender of the hello accepts resumable streams. */
-export function resumes({ features }: Hello): boolean {
-  return Array.isArray(features) && features.includes(RESUME_FEATURE)
-}
 
 export interface ResumeRequest {
   /** In hexadecimal. */

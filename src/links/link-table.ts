@@ -6,7 +6,6 @@ import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import { RESUMABLE } from '../../protocols/resumption/constants.ts'
-import { resumes } from '../../protocols/resumption/handshake.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
@@ -112,6 +111,7 @@ export class LinkTable implements Links, LinkOwner {
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
+      resumes: this.reconnections.isEnabled,
       features: [
         'expired-keys',
         'jobs',
@@ -294,7 +294,7 @@ export class LinkTable implements Links, LinkOwner {
       for (const known of stale.slice(0, -MAX_STALE_HELLOS)) this.#hellos.delete(known)
     }
     this.#hellos.set(peer, hello)
-    this.reconnections.met(peer, resumes(hello))
+    this.reconnections.met(peer, hello.resumes === true)
     for (const known of this.#outdated) if (!this.#hellos.has(known)) this.#outdated.delete(known)
     if (hello.runtime === RUNTIME && !supportsTypedArrays(hello)) this.#outdated.add(peer)
     else this.#outdated.delete(peer)

@@ -2,7 +2,6 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { RESUMABLE } from '../../protocols/resumption/constants.ts'
-import { resumes } from '../../protocols/resumption/handshake.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { afterTimeLeft } from '../base/deadline.ts'
 import type { Channel, Clock, Host, OpenOptions, RandomSource, Timer } from '../base/ports.ts'
@@ -95,7 +94,7 @@ export class StreamOpener {
       if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while opening'))
       else link.attach(channel)
     }
-    if (link.handler.resumable && reconnections.isEnabled && (link.reader === undefined || resumes(link.reader))) {
+    if (link.handler.resumable && reconnections.isEnabled && (link.reader === undefined || link.reader.resumes)) {
       try {
         const carrier = await host.open(peer, id + RESUMABLE, options)
         reconnections.met(peer, true)
