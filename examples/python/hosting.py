@@ -291,7 +291,6 @@ class Job:
         self._output = threading.Lock()
         self._slots = slots
         self._names = collections.Counter()
-        self._stores_errors = pulled.get("stepErrors", False)
         self._failures = []
         self._root = Scope(self)
         self._thread = None
@@ -314,7 +313,7 @@ class Job:
         return self._step(outer, name, work, uses)
 
     def _step(self, outer, name, work, uses):
-        query = {"name": name, "uses": uses or {}, **({"errors": "true"} if self._stores_errors else {})}
+        query = {"name": name, "uses": uses or {}, "errors": "true"}
         try:
             status = 202
             while status == 202:
@@ -332,7 +331,7 @@ class Job:
                 value = stored_form(LOOP.finish(work(headers["idempotency-key"])))
             self.store("store", value, name=name, used=scope.used)
         except Exception as error:
-            if self._stores_errors and not isinstance(error, Postpone) and not self.cancelled.is_set():
+            if not isinstance(error, Postpone) and not self.cancelled.is_set():
                 # A 429 holds the step's resources for as long as it asks.
                 verdict = classify(error)
                 hold = {"retryable": verdict["transient"], "retryAfter": verdict.get("delay")} if uses else {}
@@ -410,7 +409,7 @@ class Job:
 
     def blame(self, error):
         """The members of a failure that name the step or child whose error this is or wraps."""
-        for cause in chain_of(error) if self._stores_errors else ():
+        for cause in chain_of(error):
             for name, failure in reversed(self._failures):
                 if failure is cause:
                     return {"step": name}
@@ -566,8 +565,7 @@ def run(job, handler):
         statuses = [one.status if isinstance(one, mesh.MeshError) else None for one in chain_of(error)]
         is_final = statuses[0] == FAILED or any(status in UNSTORABLE for status in statuses)
         failure = {"name": type(error).__name__, "message": str(error)[:MAX_FIELD_SIZE], "retry": not is_final}
-        # A gateway of 0.3.0 stores no errors of steps, and refuses the member `transient`.
-        job.call("fail", {**failure, **job.blame(error), **(classify(error) if job._stores_errors else {})})
+        job.call("fail", {**failure, **job.blame(error), **classify(error)})
         return False
     finally:
         job.cancelled.set()

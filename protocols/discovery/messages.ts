@@ -29,7 +29,7 @@ export interface OperationDescription extends RetryOptions {
 
 /** An operation in the answer to a query with `hosting`. */
 export interface DeclaredOperation extends OperationDescription {
-  /** Whether the host validates the input. A host that does not know `hosting` omits it. */
+  /** Whether the host validates the input. */
   readonly validated?: boolean
 }
 

@@ -37,7 +37,7 @@ export function encodeTicket(ticket: JobTicket): string {
   return Buffer.from(JSON.stringify(ticket)).toString('base64url')
 }
 
-/** Returns undefined for any other text, such as an id that 0.2.0 has issued. */
+/** Returns undefined for any other text. */
 export function parseTicket(id: string): JobTicket | undefined {
   try {
     return f.passthrough(TICKET).decode(JSON.parse(Buffer.from(id, 'base64url').toString()))

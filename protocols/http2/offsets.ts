@@ -25,7 +25,7 @@ export interface Progress {
 
 const PLACE = /^([A-Za-z0-9]{1,128})\.([0-9a-z]{1,11})\.([0-9a-z]{1,11})$/
 
-/** Annotations have the form of offsets, so that version 0.1.0 accepts them. No peer ID starts with a zero. */
+/** Annotations have the form of offsets, with a key that starts with a zero. No peer ID does. */
 const ANNOTATION = '0'
 const CHECKED = `${ANNOTATION}t`
 const REPLICATED = `${ANNOTATION}g`
@@ -56,7 +56,7 @@ export function parseProgress(id: string): Progress {
   if (offsets.length > MAX_OFFSETS) throw noId()
   const places = offsets.map((offset) => {
     const run = annotations.get(runKey(offset.publisher))
-    // Version 0.1.0 advances an offset without updating its annotation.
+    // Clients keep their ids. In one that 0.1.0 has issued, an offset may have moved past its annotation.
     return run?.sequence === offset.sequence ? { ...offset, run: run.value } : offset
   })
   const group = annotations.get(REPLICATED)

@@ -196,7 +196,7 @@ export function splitLimit(parameters: object): [selector: Query<typeof SELECTOR
 /** The longest delay of a timer. */
 const MAX_MS = 2 ** 31 - 1
 
-/** Throws `ERR_USAGE` for a repeated, invalid or unknown parameter. Routes that were released without any ignore unknown ones. */
+/** Throws `ERR_USAGE` for a repeated, invalid or unknown parameter. */
 export function parseQuery<P extends QueryParameters>(
   pathAndQuery: string,
   parameters: P,

@@ -14,7 +14,7 @@ from ._data import from_plain
 from ._drivers import Emit, Operation
 from ._events import STREAM_SILENCE_SECONDS, EventParser
 from ._http import Duration, MessageOptions, check_options, query_of, segment
-from .errors import MeshError, error_of
+from .errors import error_of
 from .records import AgentDescription, agent_of
 
 # Just above the time for which a handler may run by default.
@@ -65,12 +65,8 @@ def discover(session: Session, options: Mapping[str, Any]) -> Operation[list[Age
     if options.get("name") in ([], (), set()):
         return []
     query = query_of({**options, "timeout": None, "describe": True})
-    # During an upgrade, a balancer may also have gateways that send only the names.
-    for _ in range(5):
-        listing = (yield from call.ask(Request("GET", f"/agents?{query}")))[1]
-        if "descriptions" in listing:
-            return [agent_of(raw) for raw in listing["descriptions"]]
-    raise MeshError("ERR_UNSUPPORTED", "`discover()` needs gateways of 0.5.0 or later. Upgrade them all.")
+    listing = (yield from call.ask(Request("GET", f"/agents?{query}")))[1]
+    return [agent_of(raw) for raw in listing["descriptions"]]
 
 
 def request(session: Session, agent: str, data: object, returns: Any, options: Mapping[str, Any]) -> Operation[Any]:

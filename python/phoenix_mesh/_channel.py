@@ -42,7 +42,7 @@ def data_in(members: dict[str, Any]) -> Any:
 
 
 def is_outage(status: int) -> bool:
-    # A gateway that is still to be upgraded answers 404.
+    # Some proxies answer 404 while they have no gateway to route to.
     return status in (404, 408, 429) or status >= 500
 
 

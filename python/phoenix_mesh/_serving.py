@@ -187,9 +187,7 @@ class Serving:
     def fall_back(self, reason: str) -> None:
         self._refusal = reason
         if self._memberships:
-            log.error(
-                "The worker gets no publications until a gateway of 0.5.0 or later accepts its WebSocket. %s", reason
-            )
+            log.error("The worker gets no publications until a gateway accepts its WebSocket. %s", reason)
         self._slots_changed()
 
     def _slots_changed(self) -> None:
@@ -208,7 +206,7 @@ class Serving:
 
     def _pull_answered(self) -> None:
         if self._refusal is not None:
-            advice = "It needs a gateway of 0.5.0 or later, and proxies that pass the headers Upgrade and Connection."
+            advice = "Let each proxy pass the headers Upgrade and Connection."
             log.warning("The worker uses slower HTTP requests in place of a WebSocket. %s %s", advice, self._refusal)
             self._refusal = None
         self._announce()

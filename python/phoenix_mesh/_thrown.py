@@ -4,7 +4,8 @@ The gateway decides from the description whether an error is transient. This mod
 library's facts where the gateway looks for them, and marks the network errors, which Python tells by their classes.
 
 A description has the exception in two members. `pythonCopy` is the whole copy. `python` is a short one for each level
-of the description, which workers of 0.4.0 write and read.
+of the description. It restores a cause that is raised on its own, an exception whose whole copy did not fit, and an
+error that 0.4.0 has stored.
 """
 
 import contextlib

@@ -173,7 +173,6 @@ export class Discovery {
     return answers
       .flat()
       .flatMap((agent): readonly DeclaredOperation[] => (agent.name === name ? agent.operations : []))
-      .filter(({ validated }) => validated !== undefined)
   }
 
   /** Gives a member from the directory the durations that a member of the view would have announced. Never rejects. */

@@ -3,9 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { pathToFileURL } from 'node:url'
-import { RELEASE_0_3, releaseRoot } from '../../scripts/release.ts'
-import * as current from '../../src/index.ts'
+import { type Agent, createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
 import { ROOT } from '../kit/project.ts'
@@ -164,131 +162,126 @@ def draining(_, job):
         return pool.submit(job.step, "late", lambda _: "done").result()
 `
 
-for (const gateway of ['this version', '0.3.0']) {
-  needs('python3', 'git', 'tar').describe(`hosting.py with a gateway of ${gateway} [slow]`, function () {
-    this.timeout(2 * PATIENCE_MS)
-    const suite = new AsyncDisposableStack()
-    let node: current.Node
-    let front: current.Agent
-    let agents = 0
+needs('python3').describe('hosting.py [slow]', function () {
+  this.timeout(2 * PATIENCE_MS)
+  const suite = new AsyncDisposableStack()
+  let node: Node
+  let front: Agent
+  let agents = 0
 
-    before(async () => {
-      const { createNode }: typeof current =
-        gateway === '0.3.0' ? await import(pathToFileURL(join(releaseRoot(RELEASE_0_3), 'src/index.ts')).href) : current
-      const dataDir = suite.use(await temporaryFolder()).path
-      const transports = { http2: { listen: '127.0.0.1:0' } }
-      node = suite.use(await createNode({ dataDir, controlPlane: { expect: 1 }, logger: false, transports }))
-      front = await node.agent('front')
-    })
-    after(() => suite.disposeAsync())
-
-    /** Starts a worker with a concurrency of 1. */
-    function host(handlers: string) {
-      const agent = `worker-${agents++}`
-      const functions = '{name: one for name, one in globals().items() if inspect.isfunction(one)}'
-      const program = `AGENT = "${agent}"${PRELUDE}${handlers}\nhosting.host(AGENT, ${functions})`
-      const options = { env: { ...process.env, MESH_URL: node.endpoints[0] }, cwd: join(ROOT, 'examples/python') }
-      const worker = spawn('python3', ['-B', '-c', program], { ...options, stdio: ['pipe', 'pipe', 'ignore'] })
-      const lines: string[] = []
-      const reader = createInterface(worker.stdout).on('line', (line) => lines.push(line))
-      const closed = once(reader, 'close')
-      return {
-        worker,
-        lines,
-        async run(type: string, data: string | null = null) {
-          const { id } = await front.send(agent, data, { type, durable: 'replicated', retryDelay: 1 })
-          const updates = await Array.fromAsync(node.jobs.watch(agent, id, { timeout: PATIENCE_MS }))
-          const progress = updates.flatMap((update) => (update.kind === 'progress' ? [update] : []))
-          return { ...(await node.jobs.get(agent, id, { steps: true }))!, progress }
-        },
-        /** Ends the worker, and returns all its lines. */
-        async paid() {
-          worker.kill('SIGKILL')
-          await closed
-          return lines
-        },
-        [Symbol.dispose]: () => void worker.kill('SIGKILL')
-      }
-    }
-
-    for (const how of ['own thread', 'own pool', 'shared pool']) {
-      it(`names steps, children and progress within the outer step that calls them in its ${how}`, async () => {
-        using worker = host(NESTED)
-        const { result, attempts, progress } = await worker.run('summarise', how)
-        assert.deepEqual([result, attempts], [[...'abc'].map((name) => [name, name]), 2])
-        assert.deepEqual(await worker.paid(), ['a', 'b', 'c'])
-        if (gateway !== '0.3.0') assert.partialDeepStrictEqual(progress.at(-1), { step: 'c / model', progress: 'c' })
-      })
-    }
-
-    it('retries a nested step whose error has ended the attempt', async () => {
-      using worker = host(NESTED)
-      assert.partialDeepStrictEqual(await worker.run('recover'), { result: [1, 'recovered'], attempts: 2 })
-      assert.deepEqual(await worker.paid(), ['first', 'inner', 'inner'])
-    })
-
-    it("keeps the name of a step that runs beside the handler's own", async () => {
-      using worker = host(NESTED)
-      const { steps } = await worker.run('beside')
-      assert.deepEqual(steps!.map(({ name }) => name).sort(), ['other', 'own'])
-    })
-
-    for (const type of ['step', 'result']) {
-      it(`pays once for a ${type} that cannot be stored`, async () => {
-        for (const kind of ['object', 'nan', 'deep', 'large']) {
-          using worker = host(VALUES)
-          const { state, error } = await worker.run(type, kind)
-          // The gateway takes this result and then drops it, as for a TypeScript handler.
-          const isDropped = type === 'result' && kind === 'deep'
-          assert.deepEqual([state, await worker.paid()], [isDropped ? 'succeeded' : 'failed', [kind]])
-          if (!isDropped)
-            assert.match(error!.message, kind === 'large' ? /ERR_MESSAGE_TOO_LARGE/ : /ERR_UNREPRESENTABLE/)
-        }
-      })
-    }
-
-    it('gives the first attempt the same copy of a value as the next', async () => {
-      using worker = host(VALUES)
-      await worker.run('copy')
-      const copy = `{'2': '\\ufffd', '7': ${2n ** 64n + 1n}, 'b': [1, 0, 0.5, ${10n ** 20n}, 1e+300], '__proto__': None}`
-      assert.deepEqual(await worker.paid(), [copy, copy])
-    })
-
-    it('runs async handlers, step functions and generators on one event loop', async () => {
-      using worker = host(ASYNC)
-      assert.equal((await worker.run('plain')).result, 'plain')
-      const { result, attempts, steps } = await worker.run('parent')
-      assert.deepEqual([result, attempts], [[[['a'], ['b']], 780, 1], 2])
-      assert.ok(steps!.some(({ name }) => name === 'b / model'))
-      assert.partialDeepStrictEqual((await worker.run('parts')).progress, [{ progress: 'a' }, { progress: 'b' }])
-      assert.deepEqual((await worker.paid()).sort(), ['a', 'b', 'plain'])
-    })
-
-    it('runs one job at a time while parents wait for children and go on', async () => {
-      using worker = host(SLOTS)
-      const kinds = ['parallel', 'in a step', "in a step's pool", 'alone', 'alone', 'parallel']
-      const jobs = await Promise.all(kinds.flatMap((how) => [worker.run('parent', how), worker.run('busy')]))
-      assert.deepEqual(new Set(jobs.map(({ state }) => state)), new Set(['succeeded']))
-      assert.deepEqual(new Set(await worker.paid()), new Set(['1']))
-    })
-
-    it('does not deadlock if a parent holds a lock that the running job waits for', async () => {
-      using worker = host(SLOTS)
-      const pass = () => until('both jobs', () => worker.lines.length === 2, PATIENCE_MS)
-      await node.agent('gate', { receive: { pass } })
-      const jobs = await Promise.all([worker.run('locking'), worker.run('locking')])
-      assert.partialDeepStrictEqual(jobs, [{ state: 'succeeded' }, { state: 'succeeded' }])
-    })
-
-    it('lets a job use threads during the drain', async () => {
-      using worker = host(SLOTS)
-      const job = worker.run('draining')
-      await until('the job', () => worker.lines.length > 0, PATIENCE_MS)
-      worker.worker.kill('SIGTERM')
-      worker.worker.stdin.write('\n')
-      const exit = once(worker.worker, 'exit')
-      assert.partialDeepStrictEqual(await job, { result: 'done', attempts: 1 })
-      assert.deepEqual(await exit, [0, null])
-    })
+  before(async () => {
+    const dataDir = suite.use(await temporaryFolder()).path
+    const transports = { http2: { listen: '127.0.0.1:0' } }
+    node = suite.use(await createNode({ dataDir, controlPlane: { expect: 1 }, logger: false, transports }))
+    front = await node.agent('front')
   })
-}
+  after(() => suite.disposeAsync())
+
+  /** Starts a worker with a concurrency of 1. */
+  function host(handlers: string) {
+    const agent = `worker-${agents++}`
+    const functions = '{name: one for name, one in globals().items() if inspect.isfunction(one)}'
+    const program = `AGENT = "${agent}"${PRELUDE}${handlers}\nhosting.host(AGENT, ${functions})`
+    const options = { env: { ...process.env, MESH_URL: node.endpoints[0] }, cwd: join(ROOT, 'examples/python') }
+    const worker = spawn('python3', ['-B', '-c', program], { ...options, stdio: ['pipe', 'pipe', 'ignore'] })
+    const lines: string[] = []
+    const reader = createInterface(worker.stdout).on('line', (line) => lines.push(line))
+    const closed = once(reader, 'close')
+    return {
+      worker,
+      lines,
+      async run(type: string, data: string | null = null) {
+        const { id } = await front.send(agent, data, { type, durable: 'replicated', retryDelay: 1 })
+        const updates = await Array.fromAsync(node.jobs.watch(agent, id, { timeout: PATIENCE_MS }))
+        const progress = updates.flatMap((update) => (update.kind === 'progress' ? [update] : []))
+        return { ...(await node.jobs.get(agent, id, { steps: true }))!, progress }
+      },
+      /** Ends the worker, and returns all its lines. */
+      async paid() {
+        worker.kill('SIGKILL')
+        await closed
+        return lines
+      },
+      [Symbol.dispose]: () => void worker.kill('SIGKILL')
+    }
+  }
+
+  for (const how of ['own thread', 'own pool', 'shared pool']) {
+    it(`names steps, children and progress within the outer step that calls them in its ${how}`, async () => {
+      using worker = host(NESTED)
+      const { result, attempts, progress } = await worker.run('summarise', how)
+      assert.deepEqual([result, attempts], [[...'abc'].map((name) => [name, name]), 2])
+      assert.deepEqual(await worker.paid(), ['a', 'b', 'c'])
+      assert.partialDeepStrictEqual(progress.at(-1), { step: 'c / model', progress: 'c' })
+    })
+  }
+
+  it('retries a nested step whose error has ended the attempt', async () => {
+    using worker = host(NESTED)
+    assert.partialDeepStrictEqual(await worker.run('recover'), { result: [1, 'recovered'], attempts: 2 })
+    assert.deepEqual(await worker.paid(), ['first', 'inner', 'inner'])
+  })
+
+  it("keeps the name of a step that runs beside the handler's own", async () => {
+    using worker = host(NESTED)
+    const { steps } = await worker.run('beside')
+    assert.deepEqual(steps!.map(({ name }) => name).sort(), ['other', 'own'])
+  })
+
+  for (const type of ['step', 'result']) {
+    it(`pays once for a ${type} that cannot be stored`, async () => {
+      for (const kind of ['object', 'nan', 'deep', 'large']) {
+        using worker = host(VALUES)
+        const { state, error } = await worker.run(type, kind)
+        // The gateway takes this result and then drops it, as for a TypeScript handler.
+        const isDropped = type === 'result' && kind === 'deep'
+        assert.deepEqual([state, await worker.paid()], [isDropped ? 'succeeded' : 'failed', [kind]])
+        if (!isDropped) assert.match(error!.message, kind === 'large' ? /ERR_MESSAGE_TOO_LARGE/ : /ERR_UNREPRESENTABLE/)
+      }
+    })
+  }
+
+  it('gives the first attempt the same copy of a value as the next', async () => {
+    using worker = host(VALUES)
+    await worker.run('copy')
+    const copy = `{'2': '\\ufffd', '7': ${2n ** 64n + 1n}, 'b': [1, 0, 0.5, ${10n ** 20n}, 1e+300], '__proto__': None}`
+    assert.deepEqual(await worker.paid(), [copy, copy])
+  })
+
+  it('runs async handlers, step functions and generators on one event loop', async () => {
+    using worker = host(ASYNC)
+    assert.equal((await worker.run('plain')).result, 'plain')
+    const { result, attempts, steps } = await worker.run('parent')
+    assert.deepEqual([result, attempts], [[[['a'], ['b']], 780, 1], 2])
+    assert.ok(steps!.some(({ name }) => name === 'b / model'))
+    assert.partialDeepStrictEqual((await worker.run('parts')).progress, [{ progress: 'a' }, { progress: 'b' }])
+    assert.deepEqual((await worker.paid()).sort(), ['a', 'b', 'plain'])
+  })
+
+  it('runs one job at a time while parents wait for children and go on', async () => {
+    using worker = host(SLOTS)
+    const kinds = ['parallel', 'in a step', "in a step's pool", 'alone', 'alone', 'parallel']
+    const jobs = await Promise.all(kinds.flatMap((how) => [worker.run('parent', how), worker.run('busy')]))
+    assert.deepEqual(new Set(jobs.map(({ state }) => state)), new Set(['succeeded']))
+    assert.deepEqual(new Set(await worker.paid()), new Set(['1']))
+  })
+
+  it('does not deadlock if a parent holds a lock that the running job waits for', async () => {
+    using worker = host(SLOTS)
+    const pass = () => until('both jobs', () => worker.lines.length === 2, PATIENCE_MS)
+    await node.agent('gate', { receive: { pass } })
+    const jobs = await Promise.all([worker.run('locking'), worker.run('locking')])
+    assert.partialDeepStrictEqual(jobs, [{ state: 'succeeded' }, { state: 'succeeded' }])
+  })
+
+  it('lets a job use threads during the drain', async () => {
+    using worker = host(SLOTS)
+    const job = worker.run('draining')
+    await until('the job', () => worker.lines.length > 0, PATIENCE_MS)
+    worker.worker.kill('SIGTERM')
+    worker.worker.stdin.write('\n')
+    const exit = once(worker.worker, 'exit')
+    assert.partialDeepStrictEqual(await job, { result: 'done', attempts: 1 })
+    assert.deepEqual(await exit, [0, null])
+  })
+})

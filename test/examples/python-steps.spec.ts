@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { RELEASE_0_3 } from '../../scripts/release.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { plainNode } from '../kit/plain-http.ts'
 import { needs } from '../kit/programs.ts'
@@ -180,9 +178,9 @@ needs('python3').describe('the steps of the Python worker [slow]', function () {
       ...WAIT
     })
     const effects: string[] = []
-    const start = (program: string, cwd = PYTHON) => {
+    const start = (program: string) => {
       const env = { ...process.env, MESH_URL: url }
-      const worker = spawn('python3', ['-B', '-c', program], { env, cwd, stdio: ['ignore', 'pipe', 'ignore'] })
+      const worker = spawn('python3', ['-B', '-c', program], { env, cwd: PYTHON, stdio: ['ignore', 'pipe', 'ignore'] })
       stack.defer(() => void worker.kill('SIGKILL'))
       createInterface(worker.stdout).on('line', (line) => effects.push(line))
       return worker
@@ -264,20 +262,5 @@ needs('python3').describe('the steps of the Python worker [slow]', function () {
       ...all('nonsense stream timeout refused wrapped own', true),
       ...all('quota credit unimplemented forbidden handler text cycle', false)
     })
-  })
-
-  needs('git').it('recover from an error with the hosting.py of 0.3.0', async () => {
-    await using stack = new AsyncDisposableStack()
-    const { path } = stack.use(await temporaryFolder())
-    for (const file of ['hosting.py', 'mesh.py'])
-      await writeFile(
-        join(path, file),
-        execFileSync('git', ['show', `${RELEASE_0_3}:examples/python/${file}`], { cwd: ROOT })
-      )
-    const { effects, start, result, lastProgress } = await shop(stack, { mail: 'fail' })
-    start(WORKER, path)
-    assert.equal(await result(), 'ship')
-    assert.deepEqual(effects, ['ship', 'mail', 'mail'])
-    assert.deepEqual(await lastProgress(), ['ship: ship', 'mail: mail'])
   })
 })

@@ -53,7 +53,7 @@ function asRoot(schema: JsonSchema): JsonSchema {
   return tagOf(schema) === undefined ? schema : { ...schema, type: ['object'] }
 }
 
-/** Released nodes advertise the library's uncorrected export, and wrap an object only if that has another root type. */
+/** The library's own export decides: a reply is wrapped only if that export has a root type other than `object`. */
 function returnsBareObject(validator: StandardSchemaV1): boolean {
   const { jsonSchema, vendor } = validator['~standard'] as StandardSchemaV1.Props & StandardJSONSchemaV1.Props
   const libraryOptions =

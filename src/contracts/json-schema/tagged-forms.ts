@@ -11,7 +11,7 @@ export const OPTIONAL = 'x-optional'
 
 /**
  * The annotation at the root of a reply's schema that lacks the type `object` only because it also admits other values,
- * such as `null` for an optional object. A gateway sends such an object without a wrapper, as released nodes do.
+ * such as `null` for an optional object. A gateway sends such an object without a wrapper.
  */
 export const BARE_OBJECT = 'x-bare-object'
 

@@ -40,8 +40,8 @@ export function targetOf(name: string, { routing }: Pick<Message, 'routing'>): T
 }
 
 /**
- * The part of a guarantee that crosses a gateway. `lease`, `durable` and `replicated` describe the sender, and released
- * gateways reject them. A leased timeout is left out, because the other side would take it for a limit on the handler.
+ * The part of a guarantee that crosses a gateway. `lease`, `durable` and `replicated` describe only the sender.
+ * A leased timeout is left out, because the other side would take it for a limit on the handler.
  */
 export function requestedGuarantee(guarantee: DeliveryGuarantee): DeliveryGuarantee {
   const { lease, durable: _, replicated: __, explicit: ___, timeout, ...rest } = guarantee

@@ -1,7 +1,6 @@
 /** How a hosted MCP server appears on the mesh. The hosting and serving sides may run on different nodes. */
 
 import { createRequire } from 'node:module'
-import type { Progress } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 
@@ -65,10 +64,6 @@ export const TOOL_METADATA = 'mcpTool'
 export const REVISION_METADATA = 'mcpRevision'
 /** Metadata of `resources/read` on a server with pages: the digests of all its tool names, whatever the caller may call. */
 export const APP_METADATA = 'mcpApp'
-/** The message extension that asks a hosted tool to reply with a stream of `ToolPart`. */
-export const PROGRESS_EXTENSION = 'mcpprogress'
-
-export type ToolPart = { progress: Progress } | { result: unknown }
 
 export function clientExtension(client: string | undefined): Record<string, string> {
   return client ? { [CLIENT_EXTENSION]: client } : {}

@@ -68,7 +68,7 @@ describe("an agent's schemas and files over MCP", () => {
     }
   })
 
-  it('keep the shape of the results that 2025 clients get from released nodes [slow]', async () => {
+  it('wrap a result for a 2025 client unless its schema describes a plain object [slow]', async () => {
     const user = { name: 'Ada' }
     const plain = z.object({ name: z.string() })
     const Chain: z.ZodType = z.object({ name: z.string(), next: z.lazy(() => Chain) }).optional()

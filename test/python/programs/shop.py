@@ -1,4 +1,4 @@
-"""A worker that uses only what 0.4.0 has, so that every release can run it. It prints each effect as a line of JSON.
+"""A worker that prints each effect as a line of JSON.
 
 A step that is held continues once the working directory has a file with its job's id.
 """

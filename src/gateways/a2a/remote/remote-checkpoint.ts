@@ -1,6 +1,6 @@
 /** Lets another node follow a remote A2A task after the node that sent its message has gone. */
 
-import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
 import type { Context } from '../../../agent/types.ts'
 
 export interface Checkpoint {
@@ -22,11 +22,7 @@ export async function openCheckpoint(context: Context): Promise<Checkpoint> {
     if ((await context.step('sender', () => attempt)) !== attempt) return ''
     return new Promise<string>((save) => mayRun.resolve({ save }))
   })
-  const found = stored.then(
-    (taskId): Checkpoint => ({ taskId }),
-    // A voter of 0.2.0 stores no steps.
-    (error: unknown) => (propertyOf(error, 'code') === 'ERR_UNSUPPORTED' ? {} : Promise.reject(error))
-  )
+  const found = stored.then((taskId): Checkpoint => ({ taskId }))
   const checkpoint: Checkpoint = await Promise.race([mayRun.promise, found])
   if (checkpoint.save !== undefined || checkpoint.taskId || attempt === 1) return checkpoint
   throw new MeshError('ERR_WORKER_LOST', 'A node stopped while it sent the message. The remote agent may have it.')

@@ -1,6 +1,6 @@
 /** Takes a worker's request to the gateway that holds its assignment. */
 
-import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
 import {
   type GatewayCall,
   type JobTicket,
@@ -19,8 +19,6 @@ import type { GatewayComponents } from '../../gateway.ts'
 import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
 import { applyRequest, GONE, gone, isWait, refusal, type WorkerRequest } from './assignment-actions.ts'
 
-/** In place of a holder: the leader runs 0.2.0, so an attempt ends with its gateway. */
-const OLD_LEADER = ''
 const NO_ATTEMPT = '-'
 const HOLDER_GONE = 'The gateway that leased the job has stopped.'
 const MAX_MOVED = 4_096
@@ -105,7 +103,6 @@ export class AssignmentRouter {
         onlyAsks ? undefined : holder,
         instance
       )
-      if (next === OLD_LEADER) return answer ?? gone()
       if (next === undefined) return accepted ?? (answer?.status === GONE ? answer : gone())
       if (next === holder && this.#host.isLeaving) break
       this.#moved.touch(key, (holder = next))
@@ -225,7 +222,6 @@ export class AssignmentRouter {
         return found
       })
       .catch((error: unknown) => {
-        if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return OLD_LEADER
         throw new MeshError('ERR_NO_QUORUM', `${(error as Error).message} Repeat the request.`, { cause: error })
       })
       .finally(() => this.#takeovers.delete(key))

@@ -11,8 +11,7 @@ import type { Clock } from '../../../base/ports.ts'
 import { authorOf } from '../../../messaging/source.ts'
 import type { RequestOptions } from '../../../messaging/types.ts'
 import type { Catalog } from '../catalog/catalog.ts'
-import { PROGRESS_EXTENSION, type ToolPart } from '../conventions.ts'
-import { isJsonRpcError, toProtocolError, withFailover } from '../mesh-requests.ts'
+import { withFailover } from '../mesh-requests.ts'
 import {
   type ClientProfile,
   decodePart,
@@ -51,7 +50,6 @@ export interface HostedRequest {
   readonly agent: string
   /** The message type of a tool, or an MCP method. */
   readonly type: string
-  readonly isTool?: boolean
   readonly params: JsonObject
   readonly idempotent: boolean
   /** The preferred host. */
@@ -203,8 +201,7 @@ export class HostedCalls {
       }
     } catch (error) {
       if (outcome !== undefined) return outcome
-      if (!isFrameRefusal(error)) throw error
-      return this.#callPlainly(request, channel, options)
+      throw error
     }
   }
 
@@ -240,29 +237,6 @@ export class HostedCalls {
     }
   }
 
-  async #callPlainly(
-    { agent, params, isTool }: HostedRequest,
-    channel: ClientChannel,
-    options: RequestOptions
-  ): Promise<Outcome> {
-    const caller = this.#catalog.agent()
-    const data = isTool ? (params.arguments ?? {}) : params
-    const progressToken = isTool ? propertyOf(params._meta, 'progressToken') : undefined
-    try {
-      if (progressToken === undefined) return { result: (await caller.request(agent, data, options)).data }
-      const extensions = { [PROGRESS_EXTENSION]: true }
-      for await (const { data: part } of caller.stream<ToolPart>(agent, data, { ...options, extensions })) {
-        if ('result' in part) return { result: part.result as JsonObject }
-        await channel.notify({ method: 'notifications/progress', params: { ...part.progress, progressToken } })
-      }
-      throw new MeshError('ERR_LINK_CLOSED', `"${agent}" ended the call without a result.`)
-    } catch (error) {
-      if (!isJsonRpcError(error)) throw error
-      const { code, message, data } = toProtocolError(error)
-      return { error: { code, message, data } }
-    }
-  }
-
   /** A linked resource need not be listed, and may exist only in the process that made it. */
   #noteLinks(outcome: Outcome, origin: LinkOrigin): Outcome {
     const { content, messages } = 'result' in outcome ? outcome.result : ({} as JsonObject)
@@ -273,10 +247,4 @@ export class HostedCalls {
     }
     return outcome
   }
-}
-
-/** A host of an earlier release refuses bytes in this way, before it calls its server. */
-function isFrameRefusal(error: unknown): boolean {
-  const { code, message } = toRemoteShape(error)
-  return wasThrown(error) && code === 'ERR_UNREPRESENTABLE' && message.startsWith('MCP cannot carry')
 }

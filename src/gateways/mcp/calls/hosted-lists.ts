@@ -130,7 +130,6 @@ export class HostedLists {
     return { listed: listed.sort(byServer), more: open.size === 0 ? {} : { nextCursor: encodeCursor([...open]) } }
   }
 
-  /** A host that does not know the extension returns its whole list, so it never gets `from`. */
   async #part<T>(
     server: string,
     method: ContentList,

@@ -21,7 +21,7 @@ import { TOOL_METADATA } from '../conventions.ts'
 export interface ArgumentForm {
   /** MCP arguments are always an object, so other data is passed in the argument `input`. */
   readonly wrapsInput: boolean
-  /** Released nodes wrap a named object or a union of objects, so a lone `input` argument is still understood. */
+  /** A client may take a named object or a union of objects for other data, so a lone `input` is understood too. */
   readonly acceptsWrapped?: boolean
 }
 

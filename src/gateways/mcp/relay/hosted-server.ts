@@ -16,8 +16,7 @@ import {
   LISTENING_METHODS,
   MAX_CLIENT_ID,
   PER_CALLER_TAG,
-  PER_CLIENT_TAG,
-  PROGRESS_EXTENSION
+  PER_CLIENT_TAG
 } from '../conventions.ts'
 import { withDigits } from '../large-integers.ts'
 import type { CallerSessions, Lease } from './caller-sessions.ts'
@@ -32,7 +31,7 @@ import {
   type RelayPart
 } from './frames.ts'
 import type { HostedSession } from './hosted-session.ts'
-import { plainParams, plainParts, plainResult } from './plain-call.ts'
+import { plainParams, plainResult } from './plain-call.ts'
 import { RelayedCall } from './relayed-call.ts'
 import { invalidState } from './revisions.ts'
 
@@ -96,10 +95,8 @@ export class HostedServer {
   handle(message: Message, { signal }: Context, target: Target): unknown {
     if (message.data instanceof Uint8Array) return this.#handleFrame(message, signal, target)
     const given = plainParams(message)
-    const wantsProgress = message.extensions?.[PROGRESS_EXTENSION] === true
-    const params = target.tool ? { arguments: given, _meta: wantsProgress ? { progressToken: 0 } : {} } : given
-    const parts = this.#call(message, params, PLAIN_CLIENT, signal, target)
-    return wantsProgress ? plainParts(parts) : plainResult(parts)
+    const params = target.tool ? { arguments: given, _meta: {} } : given
+    return plainResult(this.#call(message, params, PLAIN_CLIENT, signal, target))
   }
 
   /** The caller's session, for a list or a task. A server marks the questions of a task, and asks none for a list. */

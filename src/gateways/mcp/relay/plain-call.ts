@@ -1,10 +1,9 @@
-/** Calls from agents and from gateways of earlier releases, whose data is the arguments and whose reply is the result. */
+/** Calls from agents, whose data is the arguments and whose reply is the result. */
 
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { Kind, refuse, survey } from '../../../../protocols/envelope/values/kinds.ts'
 import { MeshError, RemoteError } from '../../../../protocols/errors.ts'
 import { isJsonObject } from '../../json-values.ts'
-import type { ToolPart } from '../conventions.ts'
 import type { JsonObject, RelayPart } from './frames.ts'
 
 const NOT_JSON = Kind.date | Kind.bytes | Kind.typedArray | Kind.map | Kind.set | Kind.notFinite | Kind.refused
@@ -18,22 +17,15 @@ export function plainParams({ type, data }: Message): JsonObject {
 }
 
 /** A JSON-RPC error is thrown with its code as decimal text, and its `data` in `details`. */
-export async function* plainParts(parts: AsyncIterable<RelayPart>): AsyncGenerator<ToolPart> {
+export async function plainResult(parts: AsyncIterable<RelayPart>): Promise<unknown> {
   for await (const part of parts) {
-    if ('result' in part) yield { result: wellFormed(part.result) }
-    else if ('error' in part) {
+    if ('result' in part) return wellFormed(part.result)
+    if ('error' in part) {
       const { code, message, data } = part.error
       const shape = { name: 'ProtocolError', code: String(code), message, retryable: false }
       throw new RemoteError(shape, data === undefined ? undefined : { data: wellFormed(data) })
-    } else if ('notification' in part && part.notification.method === 'notifications/progress') {
-      const { progressToken: _, ...progress } = part.notification.params!
-      yield { progress: wellFormed(progress) } as ToolPart
     }
   }
-}
-
-export async function plainResult(parts: AsyncIterable<RelayPart>): Promise<unknown> {
-  for await (const part of plainParts(parts)) if ('result' in part) return part.result
   throw new MeshError('ERR_ABORTED', 'The call was cancelled.')
 }
 

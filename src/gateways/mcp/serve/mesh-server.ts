@@ -174,7 +174,7 @@ class RelayedRequest {
   ): Promise<Outcome> {
     const channel = this.#channel()
     if (!channel.profile.modern) this.#session.followLogs(agent)
-    const request = { agent, type, isTool: true, params: this.#withRound(params), idempotent }
+    const request = { agent, type, params: this.#withRound(params), idempotent }
     const outcome = await this.#view.hosted.call(request, channel).catch((error: unknown): Outcome => {
       if (isJsonRpcError(error)) throw toProtocolError(error)
       return { result: errorResultOf(error) }

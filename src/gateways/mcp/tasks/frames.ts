@@ -1,4 +1,4 @@
-/** How a gateway runs a hosted tool as a task. Both sides may be of different versions, so this is a wire format. */
+/** How a gateway runs a hosted tool as a task. The two sides may run on different nodes, so this is a wire format. */
 
 import type { JsonObject, Outcome, RpcMessage } from '../relay/frames.ts'
 

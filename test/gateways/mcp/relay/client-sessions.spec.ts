@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import type { StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import { z } from 'zod'
-import { RELEASE_0_2, releaseRoot } from '../../../../scripts/release.ts'
 import type { McpSessionOptions, Node } from '../../../../src/index.ts'
-import { needs } from '../../../kit/programs.ts'
 import { until } from '../../../kit/until.ts'
 import { throughMesh } from '../differential/routes.ts'
 import { WireClient } from '../differential/wire-client.ts'
@@ -115,17 +112,5 @@ describe("a hosted MCP server with sessions: 'per-client' [slow]", () => {
       }
     }
     assert.deepEqual([pids.size, ended.map(({ reason }) => reason)], [2, ['closed', 'closed']])
-  })
-
-  needs('git', 'tar').it('separates the calls that come through a gateway of 0.2.0', async () => {
-    await startHost()
-    const { createNode } = await import(join(releaseRoot(RELEASE_0_2), 'src/index.ts'))
-    const old: Node = await createNode({ ...GATEWAY, bootstrap: seed.multiaddrs })
-    scope.defer(() => old.stop({ drain: false }))
-    await until('the host', () => old.agents('s').length === 1)
-    const users = [await connect(scope, [old, seed], 'ada'), await connect(scope, [old, seed], 'ada')]
-    for (const [value, user] of users.entries()) await user.call('set', { value })
-    for (const [value, { call }] of users.entries())
-      assert.deepEqual([(await call('state')).value, (await call('state')).value], [value, value])
   })
 })

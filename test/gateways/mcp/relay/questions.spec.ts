@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { releaseRoot, SECOND_RELEASE } from '../../../../scripts/release.ts'
 import { StdioSession } from '../../../../src/gateways/mcp/serve/stdio-session.ts'
 import { GatewayTasks } from '../../../../src/gateways/mcp/tasks/gateway-tasks.ts'
 import type { Node } from '../../../../src/index.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
-import { needs } from '../../../kit/programs.ts'
 import { until } from '../../../kit/until.ts'
 import { Scope } from '../kit.ts'
 import { connect, eventsOf, GATEWAY, STATEFUL, type User } from './kit.ts'
@@ -156,28 +153,5 @@ describe('a shared session of a hosted MCP server [slow]', () => {
     await listening.close()
     await until('the end', async () => (await ada.call('state')).subscribed.length === 0)
     assert.equal(updates[0]!.length, 2)
-  })
-
-  needs('git', 'tar').it('works with gateways and hosts of the second release', async () => {
-    const { createNode } = await import(join(releaseRoot(SECOND_RELEASE), 'src/index.ts'))
-    const start = async (options: object): Promise<Node> =>
-      scope.adopt(await createNode({ ...options, bootstrap: gateway.multiaddrs }), (node: Node) =>
-        node.stop({ drain: false })
-      )
-    const oldGateway = await start(GATEWAY)
-    await start({ mcp: { servers: { old: STATEFUL } } })
-    await until('the hosts', () => gateway.agents('old').length + oldGateway.agents('s').length === 2)
-    const eve = await connect(scope, oldGateway, 'eve')
-    for (const options of [{}, { onprogress() {} }]) {
-      const call = async ({ client }: User, name: string): Promise<unknown> =>
-        ((await client.callTool({ name, arguments: { value: name } }, options)).structuredContent as { value: string })
-          .value
-      assert.deepEqual([await call(eve, 's_set'), await call(bob, 'old_set')], ['s_set', 'old_set'])
-    }
-    const { resources } = await ada.client.listResources()
-    assert.deepEqual(
-      resources.map(({ uri }) => uri),
-      ['value://old_set', 'value://s_set']
-    )
   })
 })
