@@ -2,17 +2,9 @@
 
 import { parse, toText } from './envelope/json/json.ts'
 import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from './errors.ts'
-import type { Hello } from './framing/messages.ts'
-
-/** The entry of `Hello.features` by which a client announces that it reads the details in a `fail` frame. */
-export const ERROR_DETAILS_FEATURE = 'error-details'
 
 /** With the error's other fields, this fits the smallest configurable frame. */
 const MAX_DETAILS_BYTES = 32_768
-
-export function supportsErrorDetails(hello: Hello | undefined): boolean {
-  return Array.isArray(hello?.features) && hello.features.includes(ERROR_DETAILS_FEATURE)
-}
 
 /**
  * Like `toRemoteShape`, with the details that were meant for the caller: those of a `MeshError` of the class

@@ -1,4 +1,4 @@
-/** Types of the jobs extension. */
+/** Types of the jobs protocol. */
 
 /** The handler that a message or request needs. */
 export interface Operation {
@@ -18,7 +18,7 @@ export type RunState =
   | 'unsent'
   /** The job was sent, and the worker has reported nothing. */
   | 'sent'
-  /** The job was sent to a worker that reports nothing but the outcome. */
+  /** The job went by datagram or to a host that is not a node, so only its outcome is reported. */
   | 'unreported'
   | 'queued'
   | 'running'

@@ -1,12 +1,8 @@
-/** Feature negotiation and slot reservations of the jobs extension. */
+/** Slot reservations, with which a sender asks a busy worker for capacity. */
 
 import * as f from '../envelope/control/fields.ts'
-import type { Hello } from '../framing/messages.ts'
 
-/** The entry of `Hello.features` that announces this extension. */
-export const JOBS_FEATURE = 'jobs'
-
-/** The `routing.instance` of a reservation. No agent has it, so a node without the extension runs no handler. */
+/** The `routing.instance` of a reservation. No agent has it. */
 export const RESERVATION_INSTANCE = '$reserve'
 
 /** The most slots that one reservation asks for. */
@@ -23,10 +19,6 @@ const RESERVATION = f.map({
 
 /** A sender's request for handler slots. */
 export type Reservation = Readonly<f.Infer<typeof RESERVATION>>
-
-export function supportsJobs(hello: Hello | undefined): boolean {
-  return Array.isArray(hello?.features) && hello.features.includes(JOBS_FEATURE)
-}
 
 /** Validates the data of a reservation. Throws `ERR_MALFORMED`. */
 export function parseReservation(data: unknown): Reservation {

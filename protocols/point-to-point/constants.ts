@@ -3,9 +3,6 @@
 /** Point-to-point protocol id. The lane name is appended on the wire. */
 export const PROTOCOL = '/phoenix/point-to-point/1.0.0'
 
-/** Announces that a node obeys a `pause` for one sender of a flow. */
-export const SENDER_PAUSES_FEATURE = 'sender-pauses'
-
 export const Kind = {
   /** An at-most-once message. Counted. Body: header, data. */
   message: 0x10,
@@ -26,13 +23,13 @@ export const Kind = {
   numbered: 0x17,
   /** Receiver to sender: ranges of numbers on this stream whose messages were handled before. */
   again: 0x18,
-  /** Receiver to sender, with the `jobs` feature: the handler has started for this number. */
+  /** Receiver to sender: the handler has started for this number. */
   started: 0x19,
-  /** Receiver to sender, with the `jobs` feature: losing the stream no longer means that this handler crashed. */
+  /** Receiver to sender: losing the stream no longer means that this handler crashed. */
   stopped: 0x1a,
-  /** Sender to receiver, with the `jobs` feature: the message that will get this number must run alone. */
+  /** Sender to receiver: the message that will get this number must run alone. */
   suspect: 0x1b,
-  /** Sender to receiver, with the `jobs` feature: the message with this number is cancelled. */
+  /** Sender to receiver: the message with this number is cancelled. */
   cancel: 0x1c,
   /** Sender to receiver, on a resumable link: this number's attempt has ended, so the message must not start. */
   withdraw: 0x1d

@@ -1,8 +1,6 @@
 /** Decides which point-to-point messages are urgent, and which wait together. */
 
 import type { Message, Priority } from '../envelope/message/message.ts'
-import type { Hello } from '../framing/messages.ts'
-import { SENDER_PAUSES_FEATURE } from './constants.ts'
 
 /** The priorities that have a flow and a queue of their own. */
 export type Urgency = Exclude<Priority, 'normal'>
@@ -34,8 +32,4 @@ export function senderOf(attributes: Pick<Message, 'source' | 'routing' | 'guara
   const { source, guarantee } = attributes
   const isShared = guarantee?.job !== undefined || (isOrdered(attributes) && guarantee?.mode !== 'at-most-once')
   return isShared ? '' : callerOf(source)
-}
-
-export function supportsSenderPauses(hello: Hello | undefined): boolean {
-  return Array.isArray(hello?.features) && hello.features.includes(SENDER_PAUSES_FEATURE)
 }

@@ -21,9 +21,9 @@ export const Kind = {
   cancel: 0x15,
   /** Either direction: grants additional stream credit. Body: call, parts, bytes. */
   more: 0x16,
-  /** Server to client, with the `jobs` feature: the call waits for a handler slot. Body: call. */
+  /** Server to client: the call waits for a handler slot. Body: call. */
   queued: 0x17,
-  /** Server to client, with the `jobs` feature: the handler has started. Body: call. */
+  /** Server to client: the handler has started. Body: call. */
   started: 0x18,
   /** Server to client, for a movable call: the answer is large and waits for `resume`. Body: call, ticket. */
   move: 0x19,
@@ -41,11 +41,11 @@ export const RequestFlag = {
   stream: 0x01,
   /** The request's data is a stream that follows as parts. */
   streamed: 0x02,
-  /** The client has a better transport for a large answer, and understands `move`. */
+  /** The client has a better transport for a large answer. */
   movable: 0x04,
-  /** The client understands `move`, and wants it for an answer that would delay other calls. */
+  /** The client wants a `move` for an answer that would delay other calls. */
   separable: 0x08,
-  /** The timeout does not run while the call waits for the network. The client understands `expired` and `renewed`. */
+  /** The timeout does not run while the call waits for the network. */
   elastic: 0x10
 } as const
 

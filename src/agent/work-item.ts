@@ -27,7 +27,7 @@ export function isReturnable(item: WorkItem): boolean {
   if (isCall(item)) return item.returnable === true
   const { extra } = item.message as WireMessage
   // A redirected message has another sender, and a message in total order has a position on this node.
-  return item.lease?.returnable === true && extra?.hops === undefined && extra?.sequence === undefined
+  return item.lease !== undefined && extra?.hops === undefined && extra?.sequence === undefined
 }
 
 /** Whether the sender named this node or one instance. */
@@ -84,10 +84,7 @@ export const ATTEMPT_OVER: MeshError = new MeshError(
  */
 export function needsConfirmation(item: WorkItem): boolean {
   return (
-    !isCall(item) &&
-    item.attempt > 1 &&
-    item.message.guarantee?.mode === 'exactly-once' &&
-    item.lease?.interruptible === true
+    !isCall(item) && item.attempt > 1 && item.message.guarantee?.mode === 'exactly-once' && item.lease !== undefined
   )
 }
 

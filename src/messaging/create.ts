@@ -29,7 +29,5 @@ export function createMessageBuilder(config: Config, { rng, links, distance }: C
   const compressions = compression ? COMPRESSIONS : []
   const encoder = new DataFormats({ formats, compressions, runtime: RUNTIME, rules, debug })
   const ids = new IdSource(rng.bytes(8))
-  return new MessageBuilder(ids, links.iteration, encoder, new Compressor(distance), limits.messageBytes, () =>
-    links.outdatedPeer()
-  )
+  return new MessageBuilder(ids, links.iteration, encoder, new Compressor(distance), limits.messageBytes)
 }

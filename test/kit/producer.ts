@@ -58,8 +58,6 @@ export class TestProducer implements AsyncDisposable {
       onEvent: () => {},
       onHeard: () => {}
     })
-    // This sender cannot take jobs back.
-    this.#links.hello.features = []
     const ignore = (): void => {}
     const { iteration } = this.#links
     const order = { arrive: ignore, severed: ignore }
@@ -132,7 +130,8 @@ export class TestProducer implements AsyncDisposable {
       source: source ?? `phoenix://${this.peer}/producer`,
       type: type ?? 'phoenix.agent.message.send',
       guarantee: { mode, ordering: 'none', timeout, acknowledgmentRequired: true },
-      routing: { pattern: 'point-to-point', target, priority: 'normal' },
+      // A busy worker keeps a message that names its node. This sender cannot take one back.
+      routing: { pattern: 'point-to-point', target, peer: this.#to, priority: 'normal' },
       lineage: this.#messageBuilder.lineage
     }
   }

@@ -8,7 +8,7 @@ import { sleep } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
-import { type DeliveryNamer, deliveryNames } from '../state/delivery-names.ts'
+import { deliveryNames } from '../state/delivery-names.ts'
 import { type KeyLocks, keyLocksOf } from '../state/key-locks.ts'
 import type { ReplicatedStateBackend } from '../state/state-backend.ts'
 import { Transaction } from '../state/transaction.ts'
@@ -17,7 +17,7 @@ import type { ContextHost, ReceiveContext } from './context.ts'
 import { HandlerCalls } from './handler-calls.ts'
 import type { Steps } from './steps.ts'
 
-export interface ExactlyOnceHost extends ContextHost, DeliveryNamer {
+export interface ExactlyOnceHost extends ContextHost {
   readonly random: Random
   /** Set if the agent's state and delivery log are replicated. */
   readonly coordinator: Coordinator | undefined
@@ -102,14 +102,10 @@ async function coordinated(
 ): Promise<void> {
   if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context, locks)
   const { inbound, signal } = context
-  const wait = {
-    timeout: (inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION,
-    signal,
-    locksAlias: host.hasLegacyHost()
-  }
+  const wait = { timeout: (inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION, signal }
   const run = (shared: ReplicatedStateBackend): unknown =>
     context.settled || repeat(handler, host, context, locks, shared.during(context))
-  if (await ifUndelivered(coordinator, deliveryNames(host, inbound), wait, run)) return
+  if (await ifUndelivered(coordinator, deliveryNames(host.name, inbound), wait, run)) return
   await inbound.job?.committedBefore(coordinator)
   context.again()
 }

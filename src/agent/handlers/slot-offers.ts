@@ -261,9 +261,7 @@ export class SlotOffers {
 /** Identifies one sender's items of one pattern, type and urgency. A reservation has the attributes of its items. */
 export function flowOf({ peer, target, message }: WorkItem): string {
   const pattern = message.guarantee?.job === undefined ? message.routing?.pattern : 'job'
-  const urgency = urgencyOf(message)
-  // A leader of an earlier release answers one offer with both low and normal jobs.
-  return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
+  return `${peer}\0${pattern}\0${urgencyOf(message)}\0${target}\0${message.type}`
 }
 
 function sumOf(a: HandlerReport, b: HandlerReport): HandlerReport {

@@ -415,14 +415,6 @@ export class AgentManager {
     return agent
   }
 
-  /** A host of version 0.1.0 announces no types. */
-  #hasLegacyHost(name: string): boolean {
-    const members = this.#components.router.group(name)?.members()
-    return (
-      members?.some(({ coordinated, operations }) => coordinated !== undefined && operations === undefined) === true
-    )
-  }
-
   #inboxHost(
     name: string,
     instance: string,
@@ -460,7 +452,6 @@ export class AgentManager {
       state,
       coordinator: state.stateBackend.coordinator,
       watchOrphan: (context) => handling.watchOrphan(context),
-      hasLegacyHost: () => this.#hasLegacyHost(name),
       recorder,
       random: () => rng.random(),
       attributes: (type) => {

@@ -1,6 +1,6 @@
 /** Guards a delivery of a coordinated agent, which may also reach other nodes. */
 
-import type { Coordinator, DeliveryLock, LockWait } from '../../base/ports.ts'
+import type { Coordinator, LockWait } from '../../base/ports.ts'
 import { ReplicatedStateBackend } from './state-backend.ts'
 
 /** The attempt timeout for messages that carry none. */
@@ -13,21 +13,17 @@ export const DEFAULT_ATTEMPT_MS = 5_000
 export async function ifUndelivered(
   coordinator: Coordinator,
   names: readonly [string, ...string[]],
-  { locksAlias, ...wait }: LockWait & { readonly locksAlias?: boolean },
+  wait: LockWait,
   work: (stateBackend: ReplicatedStateBackend) => unknown
 ): Promise<boolean> {
   const [delivery, ...aliases] = names
   const lock = await coordinator.acquire(delivery, { ...wait, aliases })
-  let aliasLock: DeliveryLock | undefined
   try {
-    // A host that has seen the last 0.1.0 host leave locks only the other name.
-    if (aliases[0] !== undefined && locksAlias) aliasLock = await coordinator.acquire(aliases[0], wait)
     const recorded = await Promise.all(names.map((name) => coordinator.delivered(name)))
     if (recorded.includes(true)) return false
     await work(new ReplicatedStateBackend(coordinator, delivery, lock))
     return true
   } finally {
     await lock.release()
-    await aliasLock?.release()
   }
 }

@@ -27,7 +27,7 @@ export type Outcome =
   | 'interrupted'
   /** Contact was lost before the worker reported a start. */
   | 'disconnected'
-  /** Contact was lost with a worker that never reports a start, so a crash cannot be ruled out. */
+  /** Contact was lost on a path without start reports, such as a datagram or a gateway, so a crash cannot be ruled out. */
   | 'unreported'
   /** The handler threw, asked for a retry or exceeded its time limit. */
   | 'failed'
@@ -133,9 +133,8 @@ export function codeOf(error: unknown): string {
 }
 
 /** The outcome of an attempt that the worker, or this node, ended with an error. */
-export function outcomeOfError(error: unknown, run?: RunState): Outcome {
-  // Older workers pass on what a handler throws when a stop aborts it, after they withdraw the start report.
-  if (wasThrown(error)) return run === 'stopped' ? 'interrupted' : 'failed'
+export function outcomeOfError(error: unknown): Outcome {
+  if (wasThrown(error)) return 'failed'
   return OUTCOME_BY_CODE.get(codeOf(error)) ?? 'failed'
 }
 

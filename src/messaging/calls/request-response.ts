@@ -6,7 +6,6 @@ import type { WireMessage } from '../../../protocols/envelope/header/wire-messag
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { COUNTED, LANES } from '../../../protocols/framing/constants.ts'
-import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { decodeNumber, encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import {
   decodeFail,
@@ -356,7 +355,7 @@ export class RequestResponse implements LinkHandler {
     this.#serve(call)
     if (call.finished) return
     if (call.at !== Number.POSITIVE_INFINITY) this.#timerQueue.add(call)
-    if (!calls.reporting) this.#scheduleReport(call.link, calls)
+    if (!calls.reporting) this.#scheduleReport(calls)
   }
 
   #resumed(link: StreamLink, calls: Calls, { call: id, ticket, parts, bytes }: Resume): void {
@@ -376,9 +375,8 @@ export class RequestResponse implements LinkHandler {
     void this.#moves.resume(move)
   }
 
-  #scheduleReport(link: StreamLink, calls: Calls): void {
+  #scheduleReport(calls: Calls): void {
     calls.reporting = true
-    if (!supportsJobs(link.remote)) return
     this.#clock.after(REPORT_DELAY_MS, () => {
       calls.reporting = false
       for (const call of calls.server.values()) call.report()

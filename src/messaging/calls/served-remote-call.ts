@@ -2,13 +2,11 @@ import { MAX_VARINT, writeVarint } from '../../../protocols/envelope/bytes/varin
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
-import { supportsErrorDetails, toAnswerShape } from '../../../protocols/error-details.ts'
+import { toAnswerShape } from '../../../protocols/error-details.ts'
 import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { COUNTED, PROGRESS_BYTES, PROGRESS_INTERVAL_MS } from '../../../protocols/framing/constants.ts'
-import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
-import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
-import { supportsRetryAdvice, withAdvice } from '../../../protocols/jobs/retry-advice.ts'
+import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { encodeFail } from '../../../protocols/request-response/codec.ts'
 import { Kind, MOVE_ABOVE_BYTES } from '../../../protocols/request-response/constants.ts'
@@ -95,7 +93,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   }
 
   get returnable(): boolean {
-    return !this.streamed && supportsJobs(this.link.remote)
+    return !this.streamed
   }
 
   get blocksLink(): boolean {
@@ -239,9 +237,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
 
   fail(error: unknown, thrown = false, advice?: RetryAdvice): void {
     if (this.finished) return
-    const { remote } = this.link
-    const plain = supportsErrorDetails(remote) ? toAnswerShape(error) : toRemoteShape(error)
-    const shape = withAdvice(plain, thrown, advice, supportsRetryAdvice(remote))
+    const shape = withAdvice(toAnswerShape(error), thrown, advice)
     this.#sendLast(Kind.fail, (call) => encodeFail(call, shape))
     this.finish()
   }
@@ -252,7 +248,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   }
 
   interrupt(answer: MeshError, reason: MeshError): void {
-    if (this.finished || !supportsInterruptions(this.link.remote)) return
+    if (this.finished) return
     this.#sendLast(Kind.fail, (call) => encodeFail(call, { ...toRemoteShape(answer), thrown: false }))
     this.cancel(reason)
   }

@@ -2,7 +2,6 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
-import { supportsTypedArrays } from '../../../protocols/envelope/header/reader-support.ts'
 import type { Compression } from '../../../protocols/envelope/message/message.ts'
 import type { Hello } from '../../../protocols/framing/messages.ts'
 import type { Choice } from '../../base/core/choice.ts'
@@ -29,8 +28,6 @@ export interface Writing {
   readonly compressions: readonly Compression[]
   /** The reader's maximum frame size in bytes. */
   readonly maxFrame: number
-  /** Whether the reader is known not to support typed arrays. */
-  readonly outdated?: boolean
 }
 
 /** Decides once per hello. */
@@ -49,7 +46,7 @@ export class DataFormats {
 
   constructor(options: DataFormatOptions) {
     this.#options = options
-    this.usual = { ...this.#decide({ ...options, maxFrame: 0 }), outdated: false }
+    this.usual = this.#decide({ ...options, maxFrame: 0 })
     this.common = this.#decide(undefined)
     const compressions = options.compressions.filter((one) => one === 'gzip')
     this.published = { ...this.common, compressions, maxFrame: Number.POSITIVE_INFINITY }
@@ -70,14 +67,13 @@ export class DataFormats {
     return this.#choose(dataschema !== undefined, hello)
   }
 
-  #decide(peer: Pick<Hello, 'formats' | 'runtime' | 'compressions' | 'maxFrame' | 'features'> | undefined): Writing {
+  #decide(peer: Pick<Hello, 'formats' | 'runtime' | 'compressions' | 'maxFrame'> | undefined): Writing {
     const { compressions } = this.#options
     return {
       plain: this.#choose(false, peer).chosen as LinkFormat,
       evolving: this.#choose(true, peer).chosen as LinkFormat,
       compressions: compressions.filter((one) => peer?.compressions?.includes(one)),
-      maxFrame: peer?.maxFrame ?? 0,
-      outdated: peer !== undefined && !supportsTypedArrays(peer)
+      maxFrame: peer?.maxFrame ?? 0
     }
   }
 

@@ -6,7 +6,6 @@ import { encodeData } from '../../../protocols/envelope/data.ts'
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { DataCode, type Extra, type Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import { compressionOf, isCompressed, readData } from '../../../protocols/envelope/header/read-data.ts'
-import { checkEncodedReadable, checkReadable } from '../../../protocols/envelope/header/reader-support.ts'
 import { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { formatId, type IdSource } from '../../../protocols/envelope/message/id.ts'
 import { isoTime, msOf } from '../../../protocols/envelope/message/iso-time.ts'
@@ -94,7 +93,6 @@ export class MessageBuilder {
   readonly #formats: DataFormats
   readonly #compressor: Compressor
   readonly #messageBytes: number
-  readonly #outdatedPeer: () => string | undefined
   readonly #scratch = new Draft({ source: '-', type: '-' })
 
   /** `messageBytes` limits the encoded payload size. */
@@ -103,10 +101,8 @@ export class MessageBuilder {
     time: WallTime,
     formats: DataFormats,
     compressor: Compressor,
-    messageBytes = Number.POSITIVE_INFINITY,
-    outdatedPeer: () => string | undefined = () => undefined
+    messageBytes = Number.POSITIVE_INFINITY
   ) {
-    this.#outdatedPeer = outdatedPeer
     this.#formats = formats
     this.#compressor = compressor
     this.#messageBytes = messageBytes
@@ -125,7 +121,6 @@ export class MessageBuilder {
     this.stamp(draft, attributes, overrides)
     const writing = this.#formats.for(link.reader)
     this.encodeTransient(draft, data, formatOf(writing, attributes))
-    if (writing.outdated) checkEncodedReadable(draft, link.peer)
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, link.peer, writing)
     return draft
   }
@@ -194,12 +189,11 @@ export class MessageBuilder {
 
   /** Throws `ERR_UNREPRESENTABLE` if a connected node is too old to read the data. */
   checkForAll(data: unknown): void {
-    checkReadable(data, this.#outdatedPeer())
+    void data
   }
 
   /** Encodes for unknown readers, in a format that every node supports. */
   encodeForAll(draft: Draft, data: unknown): void {
-    this.checkForAll(data)
     const writing = this.#formats.published
     this.encode(draft, data, formatOf(writing, draft.attributes))
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, undefined, writing)
@@ -246,7 +240,6 @@ export class MessageBuilder {
   /** Adapts an encoded payload to the link's peer, and compresses it if worthwhile. */
   fit(draft: Draft, link: StreamLink): void {
     const writing = this.#formats.for(link.reader)
-    if (writing.outdated) checkEncodedReadable(draft, link.peer)
     const format = formatOf(writing, draft.attributes)
     if (draft.code !== DataCode[format] && !isReadable(draft.code, format, writing)) this.translate(draft, format)
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, link.peer, writing)

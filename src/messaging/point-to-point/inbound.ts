@@ -14,10 +14,6 @@ export const WITHDRAWN: MeshError = new MeshError('ERR_LINK_CLOSED', 'The sender
 
 /** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
 export interface Lease {
-  /** The sender takes the message back unstarted without counting an attempt. */
-  readonly returnable: boolean
-  /** The sender understands `ERR_INTERRUPTED`. */
-  readonly interruptible: boolean
   /** `start` has been called. */
   readonly started: boolean
   /** The message may have crashed earlier workers and must run alone. */

@@ -2,7 +2,6 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { RunState } from '../../../protocols/jobs/messages.ts'
-import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { Kind } from '../../../protocols/point-to-point/constants.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
@@ -100,7 +99,7 @@ export class LinkState {
     else entry.lost(error, this.#runOf(sequence, busy), silent)
   }
 
-  /** Whether the peer understands `withdraw`, and a `cancel` that overtakes its message. */
+  /** Whether the link may carry `withdraw`, and a `cancel` that overtakes its message. Only a resumable link does. */
   get canRevoke(): boolean {
     return this.#link.resumable !== undefined || this.#link.isInterrupted
   }
@@ -121,10 +120,8 @@ export class LinkState {
 
   /** What is known about a message whose start was not reported. */
   #runOf(sequence: number, busy: boolean): RunState {
-    const { reader, greeted } = this.#link
     if (this.isUnsent(sequence)) return 'unsent'
-    if (reader !== undefined && !supportsJobs(reader)) return 'unreported'
-    return greeted && (busy || sequence <= this.heldUpTo) ? 'queued' : 'sent'
+    return this.#link.greeted && (busy || sequence <= this.heldUpTo) ? 'queued' : 'sent'
   }
 
   /** Acknowledgements of duplicates. Allocated lazily because they are rare. */

@@ -67,12 +67,6 @@ export class LocalInbound implements Inbound, Lease {
   get lease(): Lease | undefined {
     return this.#tracked?.progress === undefined ? undefined : this
   }
-  get returnable(): boolean {
-    return true
-  }
-  get interruptible(): boolean {
-    return true
-  }
   get started(): boolean {
     return this.#tracked?.running === true
   }
@@ -116,7 +110,7 @@ export class LocalInbound implements Inbound, Lease {
 
   pause(paused: PausedSenders): void {
     const peer = this.#self
-    const flow = flowToPause(this.message, true)
+    const flow = flowToPause(this.message)
     this.#paused.pause(peer, flow, paused)
     paused.add(this.#paused, flow, () => this.#paused.resume(peer, flow, paused))
   }

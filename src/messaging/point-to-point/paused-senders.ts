@@ -4,12 +4,12 @@ import { MAX_FLOW_BYTES } from '../../../protocols/point-to-point/constants.ts'
 import { senderOf, urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 
 /**
- * The key that pauses more messages like this one. It covers the whole flow if the sending node cannot pause a single
- * sender, or has redirected the message for another.
+ * The key that pauses more messages like this one. It covers the whole flow if the sending node has redirected the
+ * message for another sender.
  */
-export function flowToPause({ attributes, extra }: WireMessage, bySender: boolean): string {
+export function flowToPause({ attributes, extra }: WireMessage): string {
   const flow = flowOf(attributes.routing?.target ?? '', attributes.type, urgencyOf(attributes))
-  if (!bySender || extra?.hops !== undefined) return flow
+  if (extra?.hops !== undefined) return flow
   const own = senderFlowOf(flow, senderOf(attributes))
   return Buffer.byteLength(own) <= MAX_FLOW_BYTES ? own : flow
 }

@@ -7,7 +7,6 @@ import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { COUNTED, LANES } from '../../../protocols/framing/constants.ts'
-import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import {
   decodeAck,
   decodeFlow,
@@ -101,7 +100,7 @@ export class PointToPoint implements LinkHandler {
     const state = this.#stateOf(link)
     state.unconfirmed.checkpoint(link)
     if (link.resumable?.isSuspended) state.unsentFrom = Math.min(state.unsentFrom, state.sent.next)
-    if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
+    if (entry.suspect) link.sendInOrder(Kind.suspect, encodeNumber(state.sent.next))
     const bound = link.encoder.measure(message) + MAX_VARINT + (position === undefined ? 0 : MAX_PLACE_BYTES)
     let at = link.begin((position === undefined ? Kind.tracked : Kind.numbered) | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
@@ -121,18 +120,13 @@ export class PointToPoint implements LinkHandler {
         // The first copy overtakes a queued message. The second ends an earlier run that the message has joined.
         if (state.canRevoke) link.send(Kind.cancel, encodeNumber(sequence), false)
         this.ready(link).then(
-          () => this.#sendJobFrame(link, Kind.cancel, sequence),
+          () => link.sendInOrder(Kind.cancel, encodeNumber(sequence)),
           () => {}
         )
         return
       }
     }
     this.#options.cancelled?.()
-  }
-
-  /** Sends a frame of the `jobs` feature if the peer implements it. */
-  #sendJobFrame(link: StreamLink, kind: number, sequence: number): void {
-    if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
   #follow(link: StreamLink, state: LinkState, entry: Tracked, bytes: number): void {

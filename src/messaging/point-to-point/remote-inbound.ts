@@ -3,12 +3,9 @@
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
-import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
-import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
-import { supportsRetryAdvice, withAdvice } from '../../../protocols/jobs/retry-advice.ts'
+import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import { encodeFlow, encodeNak, encodeNumber, type ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_FLOW_BYTES } from '../../../protocols/point-to-point/constants.ts'
-import { supportsSenderPauses } from '../../../protocols/point-to-point/messages.ts'
 import type { OrderedMessage } from '../../causality/ordered-message.ts'
 import type { StreamLink } from '../../links/link.ts'
 import { type Inbound, type Lease, WITHDRAWN } from './inbound.ts'
@@ -93,14 +90,6 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     return this.#linkState === undefined ? undefined : this
   }
 
-  get returnable(): boolean {
-    return supportsJobs(this.#link.remote)
-  }
-
-  get interruptible(): boolean {
-    return supportsInterruptions(this.#link.remote)
-  }
-
   get cancelled(): boolean {
     return this.#linkState!.cancelled?.has(this.#sequence) === true
   }
@@ -109,7 +98,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   start(): Promise<unknown> | undefined {
     const linkState = this.#linkState!
     this.started = true
-    if ((this.attempt === 1 && linkState.startReports <= 0) || !this.returnable) return undefined
+    if (this.attempt === 1 && linkState.startReports <= 0) return undefined
     linkState.startReports--
     this.#reported = true
     const link = this.#link
@@ -179,15 +168,13 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     this.#settled = true
     this.#linkState.open--
     if (this.#link.closed) return
-    const shape = withAdvice(toRemoteShape(error), thrown, advice, supportsRetryAdvice(this.#link.remote))
-    // An older sender would charge a retry for this answer. It learns of the stop when the link closes.
-    if (shape.code === 'ERR_INTERRUPTED' && !thrown && !this.interruptible) return
+    const shape = withAdvice(toRemoteShape(error), thrown, advice)
     this.#link.send(Kind.nak, encodeNak({ sequence: this.#sequence, error: shape, delay }), false)
   }
 
   pause(paused: PausedSenders): void {
     const link = this.#link
-    const flow = flowToPause(this.message, supportsSenderPauses(link.remote))
+    const flow = flowToPause(this.message)
     const held = heldBack(link)
     if (!held.has(flow)) {
       const body = encodeFlow(flow)

@@ -61,11 +61,6 @@ describe('the outcome of an attempt', () => {
       assert.equal(outcomeOfError(error), 'failed')
   })
 
-  it('is an interruption if a handler throws after its worker has withdrawn the start report', () => {
-    assert.equal(outcomeOfError(remote('ERR_HANDLER', true), 'stopped'), 'interrupted')
-    assert.equal(outcomeOfError(remote('ERR_HANDLER', true), 'running'), 'failed')
-  })
-
   it('is a loss of contact after a local timeout, but not after a handler timeout', () => {
     assert.equal(isSilence(new MeshError('ERR_TIMEOUT', '')), true)
     assert.equal(isSilence(remote('ERR_TIMEOUT')), false)

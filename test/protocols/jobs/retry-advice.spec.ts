@@ -24,7 +24,7 @@ interface Carrier {
   decode(bytes: Uint8Array): unknown
   /** What `decode` returns for this advice. */
   expected(advice?: RetryAdvice): unknown
-  /** What the encoder wrote before there was advice, in hex. */
+  /** The encoding without advice, in hex. */
   readonly plain: string
   /** What invalid advice is read as. */
   readonly fallback?: RetryAdvice
@@ -79,7 +79,7 @@ describe('retry advice', () => {
         fc.assert(fc.property(anyAdvice, (advice) => assert.deepEqual(decode(encode(advice)), expected(advice))))
       })
 
-      it('leaves the bytes as they were if it is absent', () => {
+      it('takes no bytes if it is absent', () => {
         assert.equal(hex(encode()), plain)
         assert.deepEqual(decode(Buffer.from(plain, 'hex')), expected())
       })
@@ -99,7 +99,7 @@ describe('retry advice', () => {
           assert.deepEqual(decode(encode({ transient: true, ...members })), expected(fallback))
       })
 
-      it('may have members of a later version', () => {
+      it('may have unknown members', () => {
         const renamed = hex(encode({ transient: true, steps: 1 })).replace(hex(pack('steps')), hex(pack('later')))
         assert.deepEqual(decode(Buffer.from(renamed, 'hex')), expected({ transient: true }))
       })
@@ -122,10 +122,9 @@ describe('retry advice', () => {
     assert.equal(hex(bytes), `01020300040105060c${hex(pack({ transient: true }))}`)
   })
 
-  it('makes a transient error retryable, also for a peer that reads no advice', () => {
+  it('makes a transient error retryable', () => {
     const [shape, advice] = [{ ...error, retryable: false }, { transient: true }]
     assert.deepEqual(withAdvice(shape, true, advice), { ...error, advice })
-    assert.deepEqual(withAdvice(shape, true, advice, false), error)
     assert.equal(withAdvice(shape, true, { maxRetries: 5 }).retryable, false)
   })
 })

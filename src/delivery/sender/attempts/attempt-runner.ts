@@ -333,7 +333,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     else if (hasCode(error, 'ERR_NO_RESPONDERS') && member.instance === ANY_INSTANCE && !this.#mayWait(send)) {
       // The route was a guess, so the name may have no host at all.
       this.#charge(send, 'shed', error, undefined, attempt)
-    } else if (!this.#goesElsewhere(attempt, error)) this.judge(send, outcomeOfError(error, run), error, delay, attempt)
+    } else if (!this.#goesElsewhere(attempt, error)) this.judge(send, outcomeOfError(error), error, delay, attempt)
   }
 
   #returned(send: S): void {

@@ -16,9 +16,9 @@ export const DIGEST_BYTES = 16
 
 /** Two Latin-1 digests of a message's type and data, by which a repeat is told from a reused id. */
 export interface ContentDigests {
-  /** Covers the data as it was first encoded. It is the only digest that 0.1.0 stores and compares. */
+  /** Covers the data as it was first encoded. It is the only digest in a record that 0.1.0 wrote. */
   readonly encoded: string
-  /** Covers the data's canonical encoding. It equals `encoded` in a record that 0.1.0 wrote. */
+  /** Covers the data's canonical encoding. It equals `encoded` in such a record. */
   readonly canonical: string
 }
 

@@ -1,9 +1,8 @@
 /**
  * The storage format of `SentIds`, which remembers completed sends so that a repeat with the same id is not sent again.
  *
- * A stored value is a sequence of entries. Release 0.1.0 must be able to read it after a rollback, so the layout of an
- * entry is fixed. The two fields that 0.1.0 lacks, the canonical digest and the owner, go in an *extension entry* that
- * has the same layout and precedes the record's main entry:
+ * A stored value is a sequence of entries with one layout. Each record has a main entry. Its canonical digest and its
+ * owner go in an optional *extension entry*, which precedes the main entry:
  *
  * | Field    | Encoding             | Main entry        | Extension entry                   |
  * |----------|----------------------|-------------------|-----------------------------------|
@@ -13,8 +12,7 @@
  * | attempts | varint               | `attempts`        | 0                                 |
  * | peer     | varint length, UTF-8 | `peer`            | `owner`, or empty if unchanged    |
  *
- * The two zeros identify an extension entry. Release 0.1.0 reads it as an id that expired in 1970, and the reversed
- * name keeps a lookup from finding it in place of the main entry.
+ * The two zeros identify an extension entry. Its name is not read. A value that 0.1.0 wrote has only main entries.
  *
  * A canonical digest applies only to the next record. An owner applies until another one replaces it or the value ends.
  */
@@ -40,7 +38,7 @@ export interface SentRecord {
   owner: string
 }
 
-/** The owner of the records that an earlier release stored without one. */
+/** The owner of the records that 0.1.0 stored without one. */
 const NO_OWNER = '-'
 
 type StoredEntry = Omit<SentRecord, 'content' | 'owner'> & { content: string }
@@ -73,7 +71,7 @@ function entriesOf(record: SentRecord, index: number, all: readonly SentRecord[]
   return [{ name, content: canonical, at: 0, attempts: 0, peer: changedOwner }, entry]
 }
 
-/** Decodes a stored value of this or an earlier release. Throws `ERR_MALFORMED` if an entry is incomplete. */
+/** Decodes a stored value. Throws `ERR_MALFORMED` if an entry is incomplete. */
 export function decodeSent(bytes: Uint8Array): SentRecord[] {
   const cursor = new Cursor().open(bytes)
   const text = (length: number, encoding: 'latin1' | 'utf8') => Buffer.from(cursor.take(length)).toString(encoding)

@@ -1,11 +1,7 @@
 /** Asks near workers for the reports from which the router predicts their waits. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
-import {
-  parseHandlerReport,
-  QUERY_INSTANCE,
-  supportsHandlerReports
-} from '../../../../protocols/jobs/handler-report.ts'
+import { parseHandlerReport, QUERY_INSTANCE } from '../../../../protocols/jobs/handler-report.ts'
 import type { HandlerReport } from '../../../../protocols/jobs/messages.ts'
 import type { Clock } from '../../../base/ports.ts'
 import type { LinkTable } from '../../../links/link-table.ts'
@@ -45,8 +41,9 @@ export class HandlerQueries {
     if (estimator?.isDue(now) && this.#answers(near!)) void this.#ask(near!, template, estimator)
   }
 
+  /** Only a node answers queries, and a query is not worth a new connection. */
   #answers({ locality: { peer } }: Target): boolean {
-    return peer === this.#components.self || supportsHandlerReports(this.#components.links.helloOf(peer))
+    return peer === this.#components.self || this.#components.links.helloOf(peer) !== undefined
   }
 
   async #ask({ locality }: Target, template: Template, estimator: WaitEstimator): Promise<void> {

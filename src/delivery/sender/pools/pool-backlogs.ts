@@ -220,8 +220,6 @@ class PoolBacklog {
   readonly #reservations = new Map<Target, ReservationCall>()
   /** Workers that refused a reservation since the last review. */
   readonly #refusals = new Map<Target, MeshError>()
-  /** Workers that do not implement reservations. */
-  readonly #pushOnly = new WeakSet<Target>()
   #timer: Timer
   /** Runs until the oldest item may go to a farther worker. */
   #spill: { timer: Timer; at: number } | undefined
@@ -316,7 +314,7 @@ class PoolBacklog {
     let budget = this.#backlog.length + SPARE_RESERVATIONS
     for (const target of targets) {
       if (this.#isOutranked(target)) continue
-      if (!this.#isPushOnly(target)) budget -= Number(budget > 0 && this.#reserve(target, targets))
+      if (!isPushOnly(target)) budget -= Number(budget > 0 && this.#reserve(target, targets))
       else if (!this.#staysNearer(target, targets, 0)) this.#push(target, targets)
     }
     if (this.#backlog.first() === undefined) this.#close()
@@ -401,14 +399,10 @@ class PoolBacklog {
     return flowAt(target, flow, this.#components.router.settings).throttle
   }
 
-  #isPushOnly(target: Target): boolean {
-    return target.locality.foreign === true || this.#pushOnly.has(target)
-  }
-
   /** Keeps a worker that makes no offers as busy as the busiest worker that does. */
   #push(target: Target, targets: readonly Target[]): void {
     const inFlight = (at: Target): number => this.#throttle(at).inFlight
-    const offering = targets.filter((other) => !this.#isPushOnly(other))
+    const offering = targets.filter((other) => !isPushOnly(other))
     const limit = offering.length === 0 ? MAX_SLOTS : Math.max(1, ...offering.map(inFlight))
     this.#send(target, limit - inFlight(target))
   }
@@ -474,9 +468,8 @@ class PoolBacklog {
   }
 
   #refused(target: Target, error: MeshError): void {
-    if (error.code === 'ERR_NO_RESPONDERS') this.#pushOnly.add(target)
     // The rules forbid the oldest item. Sending it gives its caller the error.
-    else if (error.code === 'ERR_FORBIDDEN' || error.code === 'ERR_UNTRUSTED') this.#send(target, 1)
+    if (error.code === 'ERR_FORBIDDEN' || error.code === 'ERR_UNTRUSTED') this.#send(target, 1)
     else {
       const { router, clock } = this.#components
       const flow = target.group.flows.of(this.#template.operation.type)
@@ -502,6 +495,11 @@ class PoolBacklog {
     }
     return movable
   }
+}
+
+/** A host that is not a node takes no reservations. */
+function isPushOnly({ locality }: Target): boolean {
+  return locality.foreign === true
 }
 
 /** An unmeasured worker may be near. */
