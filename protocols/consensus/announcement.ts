@@ -8,9 +8,6 @@ export const ANNOUNCEMENT_KEY = 'control-plane'
 /** The id of a control plane that was founded from a list of peer IDs. */
 export const CONFIGURED_ID = ''
 
-/** The highest version of the companion groups' commands and snapshots that this release reads. */
-export const COMPANION_VERSION = 4
-
 const MAX_COMPANIONS = 16
 
 const COMPANION = f.map({
@@ -37,13 +34,10 @@ export const ANNOUNCEMENT = f.map({
   term: f.count,
   /** Whether the sender is a voter or learner. */
   member: f.flag,
-  /** Set if the sender answers calls for voter reports. */
-  reports: f.lenient(f.oneOf([true])),
   /** The companion groups that the sender can hold, by name. Undefined if it has no data folder. */
   companions: f.optional(f.record(COMPANION, MAX_COMPANIONS)),
-  disk: f.lenient(DISK_REPORT),
-  /** The sender's `COMPANION_VERSION`. Undefined means 1. */
-  version: f.lenient(f.count)
+  /** Undefined if the sender is no member or cannot measure its disk. */
+  disk: f.lenient(DISK_REPORT)
 })
 
 export type Announcement = Readonly<f.Infer<typeof ANNOUNCEMENT>>

@@ -114,8 +114,8 @@ const VOTER_STATES = [
   'following'
 ] as const
 
-/** The asking node sets one of the last three for a voter that sends no report. */
-type VoterState = (typeof VOTER_STATES)[number] | 'absent' | 'silent' | 'outdated'
+/** The asking node sets one of the last two for a voter that sends no report. */
+type VoterState = (typeof VOTER_STATES)[number] | 'absent' | 'silent'
 
 export const VOTER_REPORT = f.map({
   state: f.oneOf<VoterState>(VOTER_STATES),

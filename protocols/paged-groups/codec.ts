@@ -5,7 +5,7 @@ import * as f from '../envelope/control/fields.ts'
 import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { FRAME_BYTES } from './constants.ts'
 import { EMPTY, ERROR, malformed, readMap } from './fields.ts'
-import { type AnyCall, type CallProtocol, type Check, LINK_CALLS, type LinkCall, type Reply, TEXT } from './messages.ts'
+import { type AnyCall, type CallProtocol, LINK_CALLS, type LinkCall, type Reply, TEXT } from './messages.ts'
 
 const ANY_CALL = { op: f.string, caller: f.optional(TEXT) }
 const UNKNOWN_CALL = f.map(ANY_CALL)
@@ -42,38 +42,30 @@ export function encodeCall<Call extends AnyCall>(call: Call, body: Uint8Array = 
 }
 
 export interface DecodedCall<Call> {
-  /** Undefined for a link call, and for a call of a later version. */
+  /** Undefined for a link call, and for an unknown operation. */
   readonly call: Call | undefined
   readonly body: Uint8Array
   readonly linkCall?: LinkCall
-  /** The caller accepts replies on a paired link. */
-  readonly pairs?: boolean
 }
 
 /** The body is a view of `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeCall<Call extends AnyCall>({ fields }: CallProtocol<Call>, bytes: Uint8Array): DecodedCall<Call> {
   const input = new ByteReader(bytes)
   const header = readMap(input) ?? {}
-  const { op, pairs } = header
-  const offer = pairs === true && { pairs }
+  const { op } = header
   const isKnown = typeof op === 'string' && Object.hasOwn(fields, op)
   if (!isKnown && (op === 'ping' || op === 'pair')) {
     const linkCall = f.parse(headerOf(LINK_CALLS[op]), header, 'control plane call') as LinkCall
-    return { call: undefined, body: EMPTY, linkCall, ...offer }
+    return { call: undefined, body: EMPTY, linkCall }
   }
   // Unknown fields are dropped, so that an open call does not keep them in memory.
   const call = f.parse(isKnown ? headerOf(fields[op as Call['op']]) : UNKNOWN_CALL, header, 'control plane call')
-  return isKnown ? { call: call as Call, body: input.rest(), ...offer } : { call: undefined, body: EMPTY }
+  return isKnown ? { call: call as Call, body: input.rest() } : { call: undefined, body: EMPTY }
 }
 
-function headerOf(table: Readonly<Record<string, f.Field<unknown> | Check>>): f.Field<AnyCall> {
+function headerOf(table: f.Table): f.Field<AnyCall> {
   let header = headers.get(table)
-  if (header === undefined) {
-    const fields = Object.entries(table).map(([name, field]): [string, f.Field<unknown>] => {
-      return [name, typeof field === 'function' ? f.satisfying('a valid value', field) : field]
-    })
-    headers.set(table, (header = f.map({ ...ANY_CALL, ...Object.fromEntries(fields) })))
-  }
+  if (header === undefined) headers.set(table, (header = f.map({ ...ANY_CALL, ...table })))
   return header
 }
 

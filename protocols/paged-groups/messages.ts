@@ -36,16 +36,13 @@ export type Answer =
 /** `moved` announces the answer on the bulk link that is paired by this ticket. */
 export type Reply = Answer | { readonly moved: number }
 
-/** @deprecated Describe a field of a call with a `Field`. */
-export type Check = (value: unknown) => boolean
-
 /** The protocol of one paged group. */
 export interface CallProtocol<Call extends AnyCall> {
   readonly id: string
   /** What the group keeps, for error messages. */
   readonly subject: string
   /** The fields of each operation. */
-  readonly fields: Readonly<Record<Call['op'], Readonly<Record<string, f.Field<unknown> | Check>>>>
+  readonly fields: Readonly<Record<Call['op'], f.Table>>
   /** The operations that are sent to peers outside the control plane, whose replies must be small. */
   readonly outside: readonly Call['op'][]
 }

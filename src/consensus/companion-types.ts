@@ -14,8 +14,7 @@ export interface Companion {
 }
 
 export interface CompanionState {
-  /** `version` is the highest version of the commands that the state has applied. */
-  readonly state: Replicated & { readonly version: number }
+  readonly state: Replicated
   /** Called once the replica has applied the entries that it knows to be committed. */
   started(replica: Replica): void
   /** Whether this node has all the data that its state refers to, unless every voter lacks it. No voter is removed in favour of less. */
@@ -31,8 +30,6 @@ export interface CompanionLocator {
   formingAt(): number
   /** The voters of the control plane, whether they run or not. */
   voters(): readonly string[]
-  /** The highest version of commands that the peer is known to read. */
-  versionOf(peer: string): number
   /** Says why no leader can be reached, and what to do: `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM`. */
   unavailable(): MeshError
   /** Whether the peer may speak for this node's control plane. */

@@ -267,7 +267,6 @@ export interface ControlPlaneStatus {
           | 'mismatch'
           | 'conflict'
           | 'replaced'
-          | 'outdated'
           | 'diskless'
           | 'lagging'
           | 'disk-low'

@@ -32,8 +32,6 @@ export interface HeldGroup extends GroupNames {
   readonly isOutgrown?: boolean
   /** The voters that are known to be unable to hold the group. */
   readonly unfit?: readonly string[]
-  /** The voters whose release sends no reports. */
-  readonly outdated?: readonly string[]
   /** Set if the node replaces a dead voter by itself. */
   readonly standby?: { readonly isNew: boolean } | undefined
 }
@@ -58,7 +56,6 @@ const NO_REPLICA: VoterReport = { state: 'unopened', commit: 0, applied: 0, vote
 const LAGS: Readonly<Record<Lag, string>> = {
   absent: 'is not in the mesh',
   silent: 'does not answer',
-  outdated: 'runs an earlier release, which cannot say whether it has caught up',
   unopened: 'has not found or opened the group',
   stopping: 'is stopping',
   failed: 'is out of service',
@@ -169,7 +166,6 @@ export class VoterSurvey {
     const { voters, outgoing } = reportOf(self, group)
     const ask = async (peer: string): Promise<VoterReport> => {
       if (group.unfit?.includes(peer)) return NO_REPLICA
-      if (group.outdated?.includes(peer)) return { ...NO_REPLICA, state: 'outdated' }
       const isPresent = isLive(membership.member(peer)?.state ?? 'dead') || peer === group.replica?.status().leader
       const none: VoterReport = { ...NO_REPLICA, state: isPresent ? 'silent' : 'absent' }
       if (!isPresent && !membership.crowded) return none

@@ -60,7 +60,7 @@ describe("the voters' disks", () => {
     assert.equal(disksOf(5 * 2 ** 30, { b: 5 * 2 ** 30 }).room, 2_240 * MIB)
   })
 
-  it("count as the leader's own if an earlier release reports none", () => {
+  it("count as the leader's own if a voter reports none", () => {
     assert.equal(disksOf(1_600, { b: null, c: null }).room, 700)
     const announced = { voters: [], term: 1, member: true, disk: { free: -1, capacity: 'x' } }
     assert.equal(parseAnnouncement(announced)!.disk, undefined)

@@ -275,11 +275,6 @@ export class WireMessage implements Message {
     return (this.extra?.['security'] as SecurityContext | undefined) ?? this.attributes.security
   }
 
-  /** @deprecated Use `declaredSecurity`. */
-  get said(): SecurityContext | undefined {
-    return this.declaredSecurity
-  }
-
   /** Replaces the attributes with those of the original sender, for whom a trusted node has sent the message. */
   vouchedAs(attributes: AttributeSet): void {
     this.attributes = attributes

@@ -1,6 +1,6 @@
 /**
  * Typed arrays travel in every format as `{ $typedArray: [type name, little-endian bytes] }`. That is ordinary data to
- * a node without the feature, so such a node can still store, replicate and forward it without loss.
+ * a runtime without typed arrays, which can still store and forward it without loss.
  */
 
 import { endianness } from 'node:os'

@@ -200,7 +200,7 @@ export const groups: readonly Target[] = [
     name: 'control plane entry',
     read: (input) => parseAnnouncement(unpack(input)),
     write: (announcement) => pack(announcement),
-    values: [{ ...candidate, reports: true, disk: { free: 1, capacity: 2, limit: 3 }, version: 2 }]
+    values: [{ ...candidate, disk: { free: 1, capacity: 2, limit: 3 } }]
   }),
   target({
     name: 'voter call',

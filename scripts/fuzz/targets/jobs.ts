@@ -411,7 +411,7 @@ export const jobs: readonly Target[] = [
       encodeCall({ op: 'proceed', agent: 'worker', id: 'a', time: 1, key: 'k' }),
       encodeCall({ op: 'extend', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: false, ephemeral: false, large: true, renewals: [0] }),
-      encodeCall({ op: 'ping', pairs: true }),
+      encodeCall({ op: 'ping' }),
       encodeCall({ op: 'pair', ticket: 1 }),
       encodeCall({ op: 'pages', pages: [1, 2] })
     ]

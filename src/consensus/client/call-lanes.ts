@@ -1,7 +1,7 @@
 /** Chooses the link for each consensus call, so that locks and reads do not wait behind large values. */
 
 import { CONSENSUS } from '../../../protocols/consensus/constants.ts'
-import { PROGRESS_BYTES, PROGRESS_FEATURE } from '../../../protocols/framing/constants.ts'
+import { PROGRESS_BYTES } from '../../../protocols/framing/constants.ts'
 import type { Transfer } from '../../links/progress.ts'
 import type { Lane, Link, Links } from '../../links/types.ts'
 import type { PendingRequest } from './pending-request.ts'
@@ -9,11 +9,6 @@ import type { PendingRequest } from './pending-request.ts'
 /** Whether the transfer, or the answer to it, waits in a backlog that the link is carrying. */
 export function isCarrying({ progress }: Link, transfer: Transfer): boolean {
   return progress.timeLeft(transfer, Number.NEGATIVE_INFINITY, 0) > 0
-}
-
-/** Whether the replica accepts the control lane and progress queries. */
-export function hasControlLane({ reader }: Link): boolean {
-  return reader?.features?.includes(PROGRESS_FEATURE) === true
 }
 
 /** Commands that store data stay on the normal lane, which keeps their order. Log reads use the bulk lane. */
@@ -34,13 +29,12 @@ export class CallLanes {
     const normal = this.#links.to(peer, CONSENSUS, 'normal')
     const isBacklogged = isCarrying(normal, normal.progress.mark())
     const isBusy = isBacklogged || !normal.writable || this.#isPending(this.#latestLarge.get(normal) ?? 0)
-    const hasControl = hasControlLane(normal)
     const lanes: Partial<Record<Lane, PendingRequest[]>> = {}
     for (const ask of asks) {
       const { call, urgency } = ask
       let lane: Lane = 'normal'
       if (call.op === 'follow' || (call.op === 'read' && isBacklogged)) lane = 'bulk'
-      else if (hasControl && (urgency === 'renewal' || (urgency !== undefined && isBusy))) lane = 'control'
+      else if (urgency === 'renewal' || (urgency !== undefined && isBusy)) lane = 'control'
       else if (ask.size > PROGRESS_BYTES) this.#latestLarge.set(normal, ask.number)
       lanes[lane] ??= []
       lanes[lane]!.push(ask)

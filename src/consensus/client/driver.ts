@@ -19,7 +19,7 @@ import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Lane, Link, LinkHandler, Links, WindowSizing } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { Replica } from '../replica/replica.ts'
-import { CallLanes, hasControlLane } from './call-lanes.ts'
+import { CallLanes } from './call-lanes.ts'
 import { GroupClient, type GroupClientComponents } from './group-client.ts'
 import type { LeaseExpirer } from './lease-expirer.ts'
 import { PeerRequester } from './peer-requester.ts'
@@ -92,7 +92,6 @@ export class ConsensusDriver implements LinkHandler {
       members,
       replica,
       isAlive: (peer) => membership.member(peer) !== undefined,
-      outdatedPeer: () => this.#components.links.outdatedPeer?.(),
       claimants: () => claimants(group),
       unavailable,
       transport: {
@@ -208,7 +207,7 @@ export class ConsensusDriver implements LinkHandler {
     if (link === undefined) {
       const progress = this.#server.progressOf(group)
       if (progress !== undefined) this.#clients.get(group)?.progressed(peer, progress)
-    } else if (hasControlLane(link)) {
+    } else {
       tryLink(() => this.#link(peer, 'control').send(Kind.progressQuery, encodeProgressQuery({ group }), false))
     }
   }

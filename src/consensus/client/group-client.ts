@@ -2,7 +2,6 @@
 
 import { FOLLOW_BYTES } from '../../../protocols/consensus/constants.ts'
 import type { FollowValue, GroupProgress } from '../../../protocols/consensus/messages.ts'
-import { checkReadable } from '../../../protocols/envelope/header/reader-support.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -18,8 +17,6 @@ import type { Consistency, ProposalReply, Urgency, Wait } from './types.ts'
 export interface GroupClientComponents
   extends Omit<GroupCallsComponents, 'membersReported' | 'ended' | 'recovery' | 'follows'> {
   readonly replica: Replica
-  /** A connected node whose version cannot read typed arrays, if there is one. */
-  outdatedPeer(): string | undefined
 }
 
 /**
@@ -120,7 +117,6 @@ export class GroupClient {
     // A single voter can start a recovery before it handles the proposal. A larger group can only report the loss.
     if (this.#lostLeader && this.#members.voters.length === 1) this.#reportSeen(wait)
     try {
-      checkReadable(body, this.#components.outdatedPeer())
       const proposal: Proposal = {
         part,
         body: cloneData(body),

@@ -1,22 +1,12 @@
 /** An index of the control plane's announcements in the membership view. */
 
-import {
-  ANNOUNCEMENT_KEY,
-  type Announcement,
-  CONFIGURED_ID,
-  parseAnnouncement
-} from '../../../protocols/consensus/announcement.ts'
+import { ANNOUNCEMENT_KEY, type Announcement, parseAnnouncement } from '../../../protocols/consensus/announcement.ts'
 import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Member } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
-import { groupEntry } from '../total-order/sequences.ts'
-import { CONTROL_PLANE } from './names.ts'
 
 export interface AnnouncedNode extends Announcement {
   readonly peer: string
-  /** The node's release predates announcements and companion groups. */
-  readonly outdated?: true
 }
 
 export interface AnnouncementsComponents {
@@ -28,15 +18,10 @@ export interface AnnouncementsComponents {
   changed(): void
 }
 
-const GROUP_KEY = groupEntry(CONTROL_PLANE)
-const MAX_VERSIONS = 256
-
 /** Holds the announcements of the live members and of this node. Only those of nodes that may vote are returned. */
 export class Announcements {
   readonly #components: AnnouncementsComponents
   readonly #nodes = new Map<string, AnnouncedNode>()
-  /** The version that each member last announced. It outlasts the member, so that an outage delays no upgrade. */
-  readonly versions = new BoundedMap<string, number>(MAX_VERSIONS)
   /** This node's announcement in MessagePack. */
   published: Uint8Array | undefined
   readonly stop: () => void
@@ -48,7 +33,7 @@ export class Announcements {
       if (event.kind === 'member-down' && event.reason !== 'evicted') this.#set(event.member.record.peer, undefined)
       else if (event.kind === 'member-up' && this.#nodes.has(event.member.record.peer))
         this.#set(event.member.record.peer, announcementOf(event.member))
-      else if (event.kind === 'entry' && (event.entry.key === ANNOUNCEMENT_KEY || event.entry.key === GROUP_KEY))
+      else if (event.kind === 'entry' && event.entry.key === ANNOUNCEMENT_KEY)
         this.#set(event.member.record.peer, announcementOf(event.member))
     })
   }
@@ -111,7 +96,6 @@ export class Announcements {
   }
 
   #set(peer: string, node: AnnouncedNode | undefined): void {
-    if (node !== undefined) this.versions.touch(peer, node.version ?? 1)
     if (node !== undefined) this.#nodes.set(peer, node)
     else if (!this.#nodes.delete(peer)) return
     this.#components.changed()
@@ -120,7 +104,5 @@ export class Announcements {
 
 function announcementOf({ record: { peer }, entries }: Member): AnnouncedNode | undefined {
   const announcement = parseAnnouncement(entries.get(ANNOUNCEMENT_KEY)?.value)
-  if (announcement !== undefined) return { ...announcement, peer }
-  if (Object(entries.get(GROUP_KEY)?.value).member !== true) return undefined
-  return { peer, id: CONFIGURED_ID, voters: [], term: 0, member: true, outdated: true }
+  return announcement && { ...announcement, peer }
 }

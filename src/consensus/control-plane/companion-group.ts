@@ -67,10 +67,6 @@ export class CompanionGroup {
     return this.#open?.replica
   }
 
-  get version(): number {
-    return this.#open?.state.state.version ?? 1
-  }
-
   /** Whether this node has all the data that its replica's state refers to. */
   get isComplete(): boolean {
     return this.#open?.state.isComplete() ?? false
@@ -165,7 +161,7 @@ export class CompanionGroup {
     const { voters } = configuration
     const able = voters.filter((peer) => this.#announcedBy(peer) !== undefined)
     if (leader === undefined || isJoint(configuration) || able.length <= voters.length / 2) return undefined
-    // A leader of an earlier release, or without a disk, leaves the proposal to the first voter that can make it.
+    // A leader without a disk leaves the proposal to the first voter that can make it.
     if ((able.includes(leader) ? leader : able[0]) !== this.#components.control.self) return undefined
     const wait = { timeout: CALL_TIMEOUT_MS }
     const { index } = await client.propose(MACHINE, { compare: FOUNDERS_PREFIX + this.name, value: voters }, wait)
@@ -224,8 +220,7 @@ export class CompanionGroup {
     if (target !== this.#barrier.target) this.#barrier = { target, index: commit }
     const report: CompanionView['report'] = (peer) => {
       const announced = this.#announcedBy(peer)
-      const canRead = (this.#components.announcements.get(peer)?.version ?? 1) >= this.version
-      return canRead && announced !== undefined && announced.voters.length > 0 ? announced : undefined
+      return announced !== undefined && announced.voters.length > 0 ? announced : undefined
     }
     return nextCompanionMembers({ current: configuration, wanted, barrier: this.#barrier.index, report })
   }

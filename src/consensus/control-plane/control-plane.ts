@@ -1,6 +1,6 @@
 /** This node's relation to the control plane: which group it uses, what it announces, and its companion groups. */
 
-import { type Announcement, COMPANION_VERSION, CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
+import { type Announcement, CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Disk, RandomSource, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
@@ -20,7 +20,6 @@ import { readFormationRecord } from './formation-record.ts'
 import { CONTROL_PLANE, companionGroup, wireName } from './names.ts'
 import { ControlPlaneReporter } from './reporter.ts'
 import { statusOf } from './status.ts'
-import { StoredVersions } from './stored-versions.ts'
 import { VoterDisks } from './voter-disks.ts'
 import { VoterReplacer } from './voter-replacer.ts'
 
@@ -76,7 +75,6 @@ export class ControlPlane {
   #formation: FormationDriver | undefined
   #group: Group | undefined
   #replacer: VoterReplacer | undefined
-  #versions: StoredVersions | undefined
   #companionGroups: CompanionGroup[] = []
   /** Whether a call needs the group itself, and not only a companion. */
   #wanted = false
@@ -132,7 +130,6 @@ export class ControlPlane {
       disks: this.disks,
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
       voters: () => this.#situation.voters,
-      versionOf: (peer) => this.#announcements.versions.get(peer) ?? 1,
       admits: (peer) => this.#admits(peer),
       unavailable: () => this.unavailable(name),
       onChange: (listener) => void this.#listeners.push(listener)
@@ -173,9 +170,7 @@ export class ControlPlane {
     const shared = { id, control: group.parts, announcements, replicas, store: store(), emit, changed: this.#schedule }
     const companions = marks === undefined || clientOnly ? [] : this.#companions
     const groups = companions.map((companion) => new CompanionGroup({ ...shared, companion }))
-    const versions = groups.length === 0 ? undefined : new StoredVersions(shared.store, announcements.versions)
-    await Promise.all([versions, ...groups].map((one) => one?.load()))
-    this.#versions = versions
+    await Promise.all(groups.map((one) => one.load()))
     this.#id = id
     this.#group = group
     this.#isClientOnly = clientOnly
@@ -201,9 +196,8 @@ export class ControlPlane {
     const assumed = nodes.some(({ member }) => member) ? announced : [...new Set([self, ...announced])]
     const voters = client?.isMember ? client.members.voters : assumed
     const standby = this.#formation !== undefined && mayStandBy() ? { isNew: this.#isNew } : undefined
-    const outdated = nodes.filter(({ reports }) => !reports).map(({ peer }) => peer)
     const { isOutgrown } = this.disks
-    const shared = { rules: CONTROL_PLANE, voters, standby, outdated }
+    const shared = { rules: CONTROL_PLANE, voters, standby }
     const companions = (marks === undefined ? [] : this.#companions).map(({ name }): HeldGroup => {
       const { replica, isComplete = false } = this.#companionGroups.find((group) => group.name === name) ?? {}
       const unfit = nodes.filter(({ companions }) => companions?.[name] === undefined).map(({ peer }) => peer)
@@ -282,8 +276,7 @@ export class ControlPlane {
     if (own !== undefined) {
       this.#announcements.publish(own)
       this.#distant.offer()
-      this.#versions?.update([...own.voters, ...this.#group!.parts.client.members.learners])
-      this.#replacer?.update(Math.max(1, ...this.#companionGroups.map(({ version }) => version)))
+      this.#replacer?.update()
     }
     if (this.#id !== undefined || isSeeking) this.#reporter.update(this.#situation, own, isForbidden, clock.monotonic())
     if (own === undefined && !isSeeking) return
@@ -335,8 +328,6 @@ export class ControlPlane {
       voters: client?.members.voters ?? joined?.voters ?? [],
       term: client?.term ?? 0,
       member: client?.isMember ?? false,
-      reports: true,
-      version: COMPANION_VERSION,
       companions: marks === undefined ? undefined : Object.fromEntries([...offered, ...held]),
       disk: client?.isMember ? this.disks.update() : undefined
     }

@@ -66,7 +66,7 @@ export function lagging({ id, voters, nodes }: Situation): Diagnosis | undefined
     return `The group "${name}" has not followed the control plane's change of voters yet. Its voters are ${own}.`
   })
   const message =
-    `${groups.join(' ')} Keep these voters running. If this lasts, check that each voter is running this release ` +
+    `${groups.join(' ')} Keep these voters running. If this lasts, check that each voter is running ` +
     'with a dataDir, and read its log.'
   return { reason: 'lagging', message }
 }
@@ -106,14 +106,9 @@ function unfitVoters({ id, voters, nodes, companion }: Situation): Diagnosis | u
   const present = nodes.filter((node) => node.id === id && voters.includes(node.peer))
   const unfit = present.filter(({ companions }) => companions?.[companion] === undefined)
   if (unfit.length === 0 || present.length - unfit.length > voters.length / 2) return undefined
-  const diskless = unfit.filter(({ outdated, companions }) => !outdated && companions === undefined)
   const start = `Too few of the control plane's ${voters.length} voters can hold "${companion}".`
-  if (diskless.length > 0) {
-    const peers = list(diskless.map(({ peer }) => peer))
-    return { reason: 'diskless', message: `${start} Without a dataDir: ${peers}. Give every voter a dataDir.` }
-  }
   const peers = list(unfit.map(({ peer }) => peer))
-  return { reason: 'outdated', message: `${start} Of an earlier release: ${peers}. Upgrade the voters one at a time.` }
+  return { reason: 'diskless', message: `${start} Without a dataDir: ${peers}. Give every voter a dataDir.` }
 }
 
 function noQuorum({ id, voters, nodes, companion }: Situation): Diagnosis {

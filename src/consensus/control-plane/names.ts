@@ -10,7 +10,7 @@ export { CONTROL_PLANE }
 /** Keys of the control plane's key-value store that record the founders of companion groups. Watches omit them. */
 export const FOUNDERS_PREFIX = 'phoenix.companions/'
 
-/** The companion groups of this release. A data folder of an earlier release has no record of some. */
+/** All companion groups. A data folder may have no record of some. */
 export const COMPANIONS: readonly string[] = [JOBS_GROUP, TOPICS_GROUP]
 
 /** The prefix leaves the companion's plain name free for a program's own group. */

@@ -15,7 +15,7 @@ export interface OrderedReadersComponents {
 }
 
 export const PUBLISHING_KEY = 'control-plane/publishing'
-/** Nodes of earlier releases never answer. The publisher reports those that miss a publication. */
+/** A member that has failed unnoticed never answers. The publisher reports the members that miss a publication. */
 const MAX_WAIT_MS = 2_000
 const POLL_MS = 20
 

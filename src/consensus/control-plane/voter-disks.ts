@@ -158,7 +158,7 @@ export class VoterDisks {
     return { free: full ? 0 : free, capacity, limit: limitOf(capacity, live, this.#sum('bytes')) }
   }
 
-  /** A voter that reports nothing, such as one of an earlier release, is taken to have a disk like this node's. */
+  /** A voter that cannot measure its disk is taken to have a disk like this node's. */
   #deciding(ifAbsent?: DiskReport): DiskReport | undefined {
     const { self, announcements, voters } = this.#components
     const own = this.#own

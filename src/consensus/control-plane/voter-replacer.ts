@@ -28,19 +28,14 @@ export class VoterReplacer {
     this.#policy = new ReplacementPolicy(components.replaceAfter)
   }
 
-  /** A standby must read the commands of this `version`. */
-  update(version: number): void {
+  update(): void {
     const { id, group, announcements } = this.#components
     const { replica, client, clock } = group.parts
-    const { role, followers, last } = replica.status()
+    const { role } = replica.status()
     const { members } = client
     const nodes = announcements.of(id)
     const alive = nodes.filter(({ member }) => member).map(({ peer }) => peer)
-    // A voter of an earlier release announces nothing to a leader outside its view.
-    for (const { peer, state, match } of followers) if (state === 'replicate' && match === last) alive.push(peer)
-    const offers = nodes.filter(
-      (node) => node.expect !== undefined && (node.version ?? 1) >= version && !members.voters.includes(node.peer)
-    )
+    const offers = nodes.filter(({ peer, expect }) => expect !== undefined && !members.voters.includes(peer))
     const due = this.#policy.observe({ members, alive, standbys: offers.map(({ peer }) => peer) }, clock.monotonic())
     if (due !== undefined && role === 'leader' && !this.#busy) void this.#replace(due)
   }

@@ -54,8 +54,6 @@ interface OpenCall extends Outgoing {
 }
 
 class CallingLink extends CallLink {
-  /** The callee has read a call that offers to pair links. */
-  hasOffered = false
   /** For a normal link: the bulk link that is paired with it. */
   partner: CallingLink | undefined
 }
@@ -97,12 +95,11 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     const callee = this.#calleeOf(peer)
     // A peer outside the control plane has no large replies, and must not be able to prolong a call.
     const isOutside = protocol.outside.includes(op)
-    const offers = !isOutside && !sentOn.hasOffered
     const dueAt = clock.monotonic() + wait
     const open: OpenCall = {
       number: 0,
       op,
-      bytes: encodeCall(offers ? { ...call, pairs: true } : call, body),
+      bytes: encodeCall(call, body),
       written: 0,
       transfer: undefined,
       largest: isOutside ? FRAME_BYTES : boundsReplies ? limits.messageBytes + SLACK_BYTES : MAX_REPLY_BYTES,
@@ -133,10 +130,7 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
       if (callee.calls.size === 0) this.#callees.delete(peer)
       sentOn.withdraw(open)
     }
-    if ('value' in reply) {
-      sentOn.hasOffered ||= offers
-      return reply.value
-    }
+    if ('value' in reply) return reply.value
     if (!(reply.crowded && (await this.#awaitTransfer(callee, progress)))) progress?.failed()
     const { code, message } = reply.error
     if (code !== 'ERR_NOT_LEADER') throw meshErrorOf(code, message)
@@ -176,15 +170,10 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     }
   }
 
-  /** Rejects like `call` unless the peer leads. A peer of 0.4.0 or earlier cannot tell, and only has to answer. */
+  /** Rejects like `call` unless the peer leads. */
   async ping(peer: string, timeout: number): Promise<boolean> {
     if (peer === this.#components.self) return this.#isAdvancing()
-    try {
-      return (await this.call(peer, { op: 'ping' }, undefined, timeout)) === true
-    } catch (error) {
-      if ((error as MeshError).code !== 'ERR_UNSUPPORTED') throw error
-      return false
-    }
+    return (await this.call(peer, { op: 'ping' }, undefined, timeout)) === true
   }
 
   /** Notes the progress of an overdue call, and returns the ms that it has left. */

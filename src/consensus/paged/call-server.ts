@@ -15,8 +15,6 @@ const TINY_BYTES = 2_048
 class ServedLink extends CallLink {
   /** The calls being served. */
   open = 0
-  /** The caller accepts replies on a paired link. */
-  pairs = false
   /** The number by which the caller pairs a bulk link with this one. */
   ticket: number | undefined
   /** The caller's link of the other lane. */
@@ -62,7 +60,6 @@ export class CallServer<Call extends AnyCall> {
     if (piece.left > 0) return
     const decoded = whole && decodeCall(protocol, whole)
     served.arriving = undefined
-    served.pairs ||= decoded?.pairs === true
     void this.#answer(served, arriving, decoded)
   }
 
@@ -104,13 +101,13 @@ export class CallServer<Call extends AnyCall> {
       served.open--
     })
     if (link.closed) outgoing.done!()
-    else this.#send(served, outgoing)
+    else this.#send(served, outgoing, decoded?.call)
   }
 
   #serve(served: ServedLink, { call, linkCall, body }: DecodedCall<Call>): unknown {
     const { link } = served
     if (call !== undefined) return this.#components.serve(link.peer, call, body, () => !link.closed)
-    if (linkCall === undefined) throw new MeshError('ERR_UNSUPPORTED', 'This call needs a later release on the leader.')
+    if (linkCall === undefined) throw new MeshError('ERR_UNSUPPORTED', 'The call has an unknown operation.')
     return linkCall.op === 'ping' ? this.#components.isAdvancing?.() === true : this.#pair(served, linkCall)
   }
 
@@ -123,12 +120,13 @@ export class CallServer<Call extends AnyCall> {
     return { number, bytes, written: 0, transfer: undefined, done }
   }
 
-  /** Chooses the lane by the size of the reply, which the caller could not know. */
-  #send(served: ServedLink, reply: Outgoing): void {
+  /** Chooses the lane by the size of the reply, which the caller could not know. An outside peer's replies never move. */
+  #send(served: ServedLink, reply: Outgoing, call: Call | undefined): void {
     const { length } = reply.bytes
     const { link, partner } = served
+    const isLarge = length > SMALL_BYTES || (length > TINY_BYTES && served.hasBacklog)
     if (link.lane === 'bulk') (partner && length <= TINY_BYTES && served.hasBacklog ? partner : served).write(reply)
-    else if (served.pairs && (length > SMALL_BYTES || (length > TINY_BYTES && served.hasBacklog)))
+    else if (isLarge && call !== undefined && !this.#components.protocol.outside.includes(call.op))
       this.#move(served, reply)
     else served.write(reply)
   }

@@ -1,6 +1,5 @@
 /** This node's member of a paged group. */
 
-import { COMPANION_VERSION } from '../../../protocols/consensus/announcement.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { AnyCall, PagesCall } from '../../../protocols/paged-groups/messages.ts'
 import { Limiter } from '../../base/limiter.ts'
@@ -8,7 +7,6 @@ import { type Limits, maxFrameOf } from '../../base/limits.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import type { CompanionLocator, CompanionState } from '../companion-types.ts'
-import { members } from '../core/raft/configuration.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ServeCall } from './call-channel.ts'
 import { PageRepair, type PageRepairComponents, supplyPages } from './page-repair.ts'
@@ -176,7 +174,7 @@ export class PagedReplica<
     }
     const entryBytes = Math.min(ENTRY_BYTES, maxFrameOf(limits) - FRAME_OVERHEAD)
     const proposer = this.#group.createProposer(
-      { clock, replica, entryBytes, disks: locator.disks, version: () => this.#commonVersion(), failed },
+      { clock, replica, entryBytes, disks: locator.disks, failed },
       this.state
     )
     const term = (this.#term = { number, proposer, leadership: undefined as Leading | undefined })
@@ -203,14 +201,6 @@ export class PagedReplica<
 
   #deposed(): MeshError {
     return new MeshError('ERR_NOT_LEADER', `This node no longer leads the ${this.state.subject}.`)
-  }
-
-  /** A voter of the control plane is about to become a member. */
-  #commonVersion(): number {
-    if (this.state.version === COMPANION_VERSION) return COMPANION_VERSION
-    const { locator } = this.#components
-    const peers = [...members(this.#replica!.status().configuration), ...locator.voters()]
-    return Math.max(this.state.version, Math.min(COMPANION_VERSION, ...peers.map(locator.versionOf)))
   }
 
   /** A voter without room takes no entries, so only a snapshot can tell it which pages to delete. */

@@ -51,9 +51,6 @@ export abstract class PagedState<Command> implements Replicated {
     return this.#format.subject
   }
 
-  /** The highest version of the commands that the table has applied. Its snapshot has the same version. */
-  abstract readonly version: number
-
   /** Applies a command to the table, and returns the results for its proposer. */
   protected abstract execute(command: Command, index: number): Uint8Array
   protected abstract needs(page: number): boolean
@@ -85,7 +82,7 @@ export abstract class PagedState<Command> implements Replicated {
     return undefined
   }
 
-  /** The checksums take the place of an incomplete command, so that 0.2.0 can read the snapshot and discards them. */
+  /** A snapshot ends before an incomplete command, so its list of fragments holds the checksums of the pages. */
   capture(): Iterable<Uint8Array> {
     return [this.encodeSnapshot([encodeChecksums(this.pages.checksums)])]
   }
@@ -96,6 +93,7 @@ export abstract class PagedState<Command> implements Replicated {
 
   restore(bytes: Uint8Array): void {
     const fragments = this.loadSnapshot(bytes)
+    // A snapshot of 0.2.0 has no checksums, and may have the fragments of an incomplete command.
     const checksums = decodeChecksums(fragments[0])
     this.#fragments = checksums === undefined ? fragments : []
     this.boundary = this.#fragments.length > 0 ? 0 : undefined

@@ -24,8 +24,6 @@ export interface ProposerComponents {
   readonly disks: VoterDisks
   /** The largest log entry. */
   readonly entryBytes: number
-  /** The highest version of commands that every member reads. */
-  version(): number
   /** A command was not committed, or may not have been. The proposer has stopped. */
   failed(): void
 }
@@ -64,9 +62,8 @@ export abstract class Proposer<Section> {
     this.disks = components.disks
   }
 
-  /** The highest version that a command may have. It never falls below that of the table. */
   get version(): number {
-    return this.#components.version()
+    return 4
   }
 
   get isCommitting(): boolean {

@@ -51,11 +51,10 @@ export class RaftTransport {
     else this.#put(to, laneOf(message.kind), encodeMessage(message, this.#writer), [group])
   }
 
-  /** Sends nothing until the peer's hello shows that it knows this frame. The sender repeats unanswered lists. */
+  /** A list that cannot be sent is dropped, because the sender repeats unanswered lists. */
   sendStores(peer: string, list: GroupStoreList): void {
     try {
-      const link = this.#links.to(peer, RAFT, 'control')
-      if (link.reader?.store !== undefined) link.send(Kind.stores, encodeStoreList(list), false)
+      this.#links.to(peer, RAFT, 'control').send(Kind.stores, encodeStoreList(list), false)
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
     }

@@ -78,7 +78,7 @@ export class Recovery {
     else this.#refresh()
   }
 
-  admit(message: Message, known: boolean, store: string | undefined): boolean {
+  admit(message: Message, known: boolean, store: string): boolean {
     return !this.#recovering && this.#guard.admit(message, known, store)
   }
 

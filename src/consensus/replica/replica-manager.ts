@@ -202,9 +202,11 @@ export class ReplicaManager implements LinkHandler {
     if (counted) link.consumed(body.byteLength)
   }
 
-  /** The sender and its store id are taken from the authenticated link, so they cannot be forged. */
+  /** The sender and its store id are taken from the authenticated link, so they cannot be forged. A member has a store. */
   #receive({ peer: from, reader }: Link, message: GroupMessage): void {
-    this.#replicaFor(from, message.group)?.receive({ from, to: this.#components.self, ...message }, reader?.store)
+    const store = reader?.store
+    if (store === undefined) this.dropped++
+    else this.#replicaFor(from, message.group)?.receive({ from, to: this.#components.self, ...message }, store)
   }
 
   /** Returns the replica if it accepts the peer's frames, and counts the frame as dropped otherwise. */

@@ -320,8 +320,8 @@ export class Replica {
     return this.#engine.snapshots.isBehind || this.#engine.lacksSpace()
   }
 
-  /** Drops messages from unknown peers and unknown stores. `store` is undefined if the sender is an older version. */
-  receive(message: Message, store?: string): void {
+  /** Drops messages from unknown peers and unknown stores. `store` is the id of the sender's store. */
+  receive(message: Message, store: string): void {
     // The leader sends the entries again, as it does after a loss.
     if (message.kind === 'append' && message.entries.length > 0 && this.lacksSpace) return
     const known = this.#peerFilter.has(message.from)

@@ -69,9 +69,9 @@ describe('the rule for voters', () => {
     assert.equal(lag({ applied: 20, commit: 5_000 }, 5_000), 'behind')
   })
 
-  it("uses the leader's commit index as the voter has heard it, if the others run an earlier release", () => {
-    assert.equal(lagOfFirst([{ commit: 20 }, 'outdated', 'outdated']), 'behind')
-    assert.equal(lagOfFirst(['following', 'outdated', 'outdated']), undefined)
+  it("uses the leader's commit index as the voter has heard it, if the others do not answer", () => {
+    assert.equal(lagOfFirst([{ commit: 20 }, 'silent', 'silent']), 'behind')
+    assert.equal(lagOfFirst(['following', 'silent', 'silent']), undefined)
   })
 
   it('lets a voter stop only if the others that have caught up are a majority of each list', () => {

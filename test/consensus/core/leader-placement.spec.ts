@@ -53,7 +53,7 @@ describe('leader placement', () => {
     'is as far': { voters: { b: { distance: 160 } } },
     'is less than twice as near': { voters: { b: { distance: 81 } } },
     'gains less than 20 ms': { distance: 24 },
-    'runs an earlier release': { voters: { b: {} } },
+    'reports no distance': { voters: { b: {} } },
     drains: { voters: { b: { distance: 5, state: 'stopping' } } },
     'lacks payloads': { voters: { b: { distance: 5, state: 'copying' } } },
     lags: { voters: { b: { distance: 5, applied: 0 } } },

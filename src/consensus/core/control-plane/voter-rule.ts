@@ -13,15 +13,7 @@ export const SEARCH_MS = 5_000
 /** A voter that has caught up must do so again once it is this many entries behind. */
 const MAX_BEHIND = 1_000
 /** The states of voters that can help to elect a leader. */
-const ELECTORS: readonly VoterReport['state'][] = [
-  'following',
-  'leaderless',
-  'copying',
-  'full',
-  'stopping',
-  'silent',
-  'outdated'
-]
+const ELECTORS: readonly VoterReport['state'][] = ['following', 'leaderless', 'copying', 'full', 'stopping', 'silent']
 const GONE: readonly VoterReport['state'][] = ['absent', 'silent', 'stopping']
 
 /** The rule: a voter has caught up if it follows a leader, has all its payloads, and has applied `target`. */

@@ -9,7 +9,7 @@ import type { RaftView } from './raft.ts'
 /** The durable state of `KnownStores`. */
 export interface KnownStoresState {
   readonly entries: readonly KnownStore[]
-  /** The store of the leader that wrote the log's first entries. Undefined if an older version took part in that. */
+  /** The store of the leader that wrote the log's first entries. Undefined if the log was stored without it. */
   readonly origin: string | undefined
 }
 
@@ -37,7 +37,7 @@ interface Exchange {
   backoff: number
 }
 
-/** An older node never answers, and neither does one that has not opened the group. */
+/** A member that has not opened the group never answers. */
 const MAX_BACKOFF_TICKS = 64
 
 /**
@@ -45,7 +45,7 @@ const MAX_BACKOFF_TICKS = 64
  * serial number replaces it. A member raises its own serial number once it is safe for the others to count its new
  * store. Each change is saved and then sent to every member until that member confirms it.
  *
- * The map is not part of the log, so it needs no quorum and leaves the log readable for older members.
+ * The map is not part of the log, so it needs no quorum.
  */
 export class KnownStores {
   readonly #options: KnownStoresOptions
@@ -95,7 +95,7 @@ export class KnownStores {
   }
 
   /** Call it before an empty log takes entries from the leader with this store. */
-  setOrigin(store: string | undefined): void {
+  setOrigin(store: string): void {
     if (store === this.#origin) return
     this.#origin = store
     this.#options.sink.push({ kind: 'save' })
@@ -108,9 +108,9 @@ export class KnownStores {
     return !stores.some(({ store, first }) => store === origin || first === origin)
   }
 
-  /** Whether the peer says that it and this node are the only voters. Undefined if it has sent no list. */
-  confirmsPair(peer: string): boolean | undefined {
-    return this.#pairs.get(peer)
+  /** Whether the peer says that it and this node are the only voters. */
+  confirmsPair(peer: string): boolean {
+    return this.#pairs.get(peer) === true
   }
 
   /** Returns the list's entry for this node if it shows that the node has lost data. */

@@ -2,7 +2,7 @@
 
 import type { StoreList } from '../../../../protocols/raft/messages.ts'
 import type { Sink } from '../../../base/core/machine.ts'
-import { isMember, isPair, isVoter, members } from './configuration.ts'
+import { isMember, isVoter, members } from './configuration.ts'
 import { KnownStores, type KnownStoresEffect, type KnownStoresOptions, type KnownStoresState } from './known-stores.ts'
 import type { RaftView } from './raft.ts'
 import { isRestoreNotice, RecoveryElection } from './recovery-election.ts'
@@ -113,9 +113,9 @@ export class RecoveryGuard {
 
   /**
    * Whether Raft may see the message. `known` is false if the sender is not known to be a member. `store` is the id of
-   * the sender's store, if it has announced one.
+   * the sender's store.
    */
-  admit(message: Message, known: boolean, store: string | undefined): boolean {
+  admit(message: Message, known: boolean, store: string): boolean {
     const { kind, from } = message
     const announced = fencedIndex(message)
     if (announced !== undefined) {
@@ -123,7 +123,7 @@ export class RecoveryGuard {
       return false
     }
     // A member with a new store needs an election before that store can be accepted.
-    if (known && store !== undefined && !this.#stores.check(from, store) && kind !== 'timeout-now') return false
+    if (known && !this.#stores.check(from, store) && kind !== 'timeout-now') return false
     if (known && kind === 'vote' && message.pre) this.#election.heard(message)
     if (predatesRecovery(message, this.#state.recoveryIndex)) {
       this.#onEarlierLog(message)
@@ -275,7 +275,7 @@ export class RecoveryGuard {
 
   /** Handles the cases in which no leader can be elected without this replica, yet its vote loses nothing. */
   #admitCandidate(vote: MessageOf<'vote'>): boolean {
-    const { log, configuration } = this.#raft
+    const { log } = this.#raft
     if (vote.lastIndex > 0) this.#peersHaveEntries = true
     if (isRestoreNotice(vote)) return false
     const { replaced } = this.#stores
@@ -284,8 +284,7 @@ export class RecoveryGuard {
       this.#enterRecovery(vote.lastIndex, vote.from)
     } else {
       // With two voters, the other one took part in every election and every commit.
-      const seemsPair = isPair(configuration) && isVoter(configuration, vote.from) && !replaced
-      const isOnlyOther = this.#stores.confirmsPair(vote.from) ?? seemsPair
+      const isOnlyOther = this.#stores.confirmsPair(vote.from)
       const isNewGroup = log.last === 0 && !this.#peersHaveEntries && !replaced
       if (this.fenced || !this.#isQuiet || !(isOnlyOther || isNewGroup)) return false
     }

@@ -9,7 +9,7 @@ import { corrupt } from './records.ts'
  * Detects a lost or rolled-back Raft store. A counter of the group's opens is written to the store and then to a marker
  * file outside it. If the store's value is lower, votes and entries that peers rely on are gone.
  *
- * The stored value is `COUNTER`. A release without a manifest stores `COUNTER CREATED_MS`, with the creation time of
+ * The stored value is `COUNTER`. Folders without a manifest have `COUNTER CREATED_MS`, with the creation time of
  * the marker file, which reveals a copy of such a folder.
  */
 export class Generation {
