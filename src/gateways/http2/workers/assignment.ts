@@ -197,7 +197,7 @@ export class Assignment {
 
   /** Whether another gateway could continue the assignment without losing an outcome. */
   get mayMove(): boolean {
-    return !this.#over && this.run?.mayMove() === true && !this.channel?.handler.hasOrphans
+    return !this.#over && this.run !== undefined && !this.channel?.handler.hasOrphans
   }
 
   /** The assignment as JSON. Throws `ERR_UNREPRESENTABLE`. */
