@@ -3,9 +3,6 @@
 /** Protocol id for confirming and repairing causal order. Uses the `control` lane. */
 export const CAUSALITY = '/phoenix/causality/1.0.0'
 
-/** The hello feature of a host that answers `clockQuery`. */
-export const CLOCK_FEATURE = 'broadcast-clock'
-
 /** The kind of destination that a message was sent to. */
 export const DestinationKind = {
   /** One host. */

@@ -4,9 +4,6 @@
 export type Lane = 'control' | 'normal' | 'bulk'
 export const LANES: readonly Lane[] = ['control', 'normal', 'bulk']
 
-/** Incremented when the meaning of a frame changes. */
-export const FRAMING_VERSION = 1
-
 /** The `runtime` that this implementation announces in its hello frame. */
 export const RUNTIME = 'javascript'
 

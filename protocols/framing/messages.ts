@@ -7,7 +7,6 @@ import type { Compression, Format } from '../envelope/message/message.ts'
 import { MAX_FRAMING_BODY } from './constants.ts'
 
 const HELLO = f.map({
-  version: f.count,
   /** Initial credit, in counted frames and in body bytes. */
   frames: f.count,
   bytes: f.count,
@@ -27,7 +26,7 @@ const HELLO = f.map({
   store: f.optional(f.matching(/^[\da-f]{32}$/))
 })
 
-/** The first frame in each direction of a stream. It announces the sender's receive limits and capabilities. */
+/** The first frame in each direction of a stream. It announces the sender's receive limits and settings. */
 export type Hello = f.Infer<typeof HELLO>
 
 const hellos = codecOf('hello frame', f.passthrough(HELLO), { maxBytes: MAX_FRAMING_BODY })

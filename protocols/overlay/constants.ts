@@ -17,11 +17,6 @@ export const KIND = {
   busyResponse: 0x19
 } as const
 
-/** The hello feature of a node that reads heartbeats. */
-export const HEARTBEATS_FEATURE = 'heartbeats'
-/** The hello feature of a node that reads `busyResponse`. */
-export const BUSY_RESPONSES_FEATURE = 'busy-responses'
-
 /** Maximum frame body. A large delta therefore delays a ping by at most one batch. */
 export const MAX_FRAME_BYTES = 64 * 1024
 /** Target frame size, with a margin for estimation errors. */

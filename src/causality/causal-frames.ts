@@ -5,7 +5,7 @@ import {
   encodeMissing,
   encodeStatements
 } from '../../protocols/causality/codec.ts'
-import { CAUSALITY, CLOCK_FEATURE, Kind, MAX_NUMBERS } from '../../protocols/causality/constants.ts'
+import { CAUSALITY, Kind, MAX_NUMBERS } from '../../protocols/causality/constants.ts'
 import type { ClockQuery, Statement } from '../../protocols/causality/messages.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
@@ -48,20 +48,14 @@ export class CausalFrames {
     }
   }
 
-  /**
-   * Returns false if the peer's release cannot answer. A new link does not know that yet, and the query is left to a
-   * retry. That also keeps the dial out of the measured round trip.
-   */
-  queryClock(peer: string, query: ClockQuery): boolean {
+  /** A query on a link that is still opening is left to a retry, which keeps the dial out of the measured round trip. */
+  queryClock(peer: string, query: ClockQuery): void {
     try {
       const link = this.#links.to(peer, CAUSALITY, 'control')
-      if (link.remote === undefined) return true
-      if (link.remote.features?.includes(CLOCK_FEATURE) !== true) return false
-      link.send(Kind.clockQuery, encodeClockQuery(query), false)
+      if (link.remote !== undefined) link.send(Kind.clockQuery, encodeClockQuery(query), false)
     } catch {
       // See `#send`.
     }
-    return true
   }
 
   #gather(peer: string, kind: 'ask' | 'passed', statement: Statement): void {

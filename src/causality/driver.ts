@@ -359,12 +359,9 @@ export class CausalDriver implements LinkHandler {
       case 'wait':
         effect.item.wait(effect.crowded)
         break
-      case 'clock-query': {
-        const { peer, query } = effect
-        if (!this.#frames.queryClock(peer, query))
-          this.#components.clock.endOfIteration(() => this.#handle({ kind: 'clock', peer, answer: undefined }))
+      case 'clock-query':
+        this.#frames.queryClock(effect.peer, effect.query)
         break
-      }
       case 'gap': {
         const { producer, number, reason } = effect
         this.gaps++

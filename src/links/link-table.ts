@@ -1,9 +1,8 @@
 /** Owns all links of a node: opens them on demand, accepts inbound ones, and enforces limits and timeouts. */
 
-import { supportsTypedArrays } from '../../protocols/envelope/header/reader-support.ts'
 import type { Compression, Format } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
+import { FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import { RESUMABLE } from '../../protocols/resumption/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
@@ -82,7 +81,6 @@ export class LinkTable implements Links, LinkOwner {
   readonly #opener: StreamOpener
   /** Each peer's latest hello, so that a new link respects its limits from the first frame. */
   readonly #hellos = new Map<string, Hello>()
-  readonly #outdated = new Set<string>()
   readonly #uncountedQuota: PeerQuota
   readonly #rounds: PeriodicCheck
   #crowdedUntil = Number.NEGATIVE_INFINITY
@@ -105,7 +103,6 @@ export class LinkTable implements Links, LinkOwner {
     this.#inbound = new InboundLinks(options.limits)
     this.#uncountedQuota = new PeerQuota(FREE_FRAMES, options.clock.monotonic())
     this.#hello = {
-      version: FRAMING_VERSION,
       ...options.limits.window,
       maxFrame: options.limits.maxFrame,
       formats: [...options.formats],
@@ -128,10 +125,7 @@ export class LinkTable implements Links, LinkOwner {
         'large-windows',
         'sender-pauses',
         'wait-probes',
-        'heartbeats',
         'progress',
-        'broadcast-clock',
-        'busy-responses',
         'handler-reports',
         ...(this.reconnections.isEnabled ? ['resume'] : [])
       ]
@@ -295,14 +289,10 @@ export class LinkTable implements Links, LinkOwner {
     }
     this.#hellos.set(peer, hello)
     this.reconnections.met(peer, hello.resumes === true)
-    for (const known of this.#outdated) if (!this.#hellos.has(known)) this.#outdated.delete(known)
-    if (hello.runtime === RUNTIME && !supportsTypedArrays(hello)) this.#outdated.add(peer)
-    else this.#outdated.delete(peer)
   }
 
   outdatedPeer(): string | undefined {
-    if (this.#outdated.size === 0) return undefined
-    return this.#outdated.values().find((peer) => this.#options.host.transportTo(peer) !== undefined)
+    return undefined
   }
 
   linkClosed(link: StreamLink, error: Error | undefined): void {

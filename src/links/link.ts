@@ -4,7 +4,7 @@ import { MAX_VARINT } from '../../protocols/envelope/bytes/varint.ts'
 import { HeaderDecoder } from '../../protocols/envelope/header/header-decoder.ts'
 import { HeaderEncoder } from '../../protocols/envelope/header/header-encoder.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { ECHO_COST, FRAMING_VERSION, Kind, type Lane } from '../../protocols/framing/constants.ts'
+import { ECHO_COST, Kind, type Lane } from '../../protocols/framing/constants.ts'
 import {
   decodeCredit,
   decodeHello,
@@ -408,8 +408,6 @@ export class StreamLink implements Link {
   }
 
   #greet(hello: Hello): void {
-    if (hello.version !== FRAMING_VERSION)
-      throw new MeshError('ERR_UNSUPPORTED', `Unsupported framing version ${hello.version}`)
     this.greeted = true
     this.remote = hello
     this.#owner.greeted(this, hello)

@@ -1,6 +1,6 @@
 /** The measure of a link's progress, on which the timeouts of all protocols are based. */
 
-import { Kind, PROGRESS_BYTES, PROGRESS_FEATURE, PROGRESS_INTERVAL_MS } from '../../protocols/framing/constants.ts'
+import { Kind, PROGRESS_BYTES, PROGRESS_INTERVAL_MS } from '../../protocols/framing/constants.ts'
 import { encodeProgress, type Hello, type ProgressReport } from '../../protocols/framing/messages.ts'
 import { creditedUntil } from '../base/core/flow/least-rate.ts'
 import type { Clock, Timer } from '../base/ports.ts'
@@ -45,7 +45,7 @@ export interface ProgressLink extends SendPosition {
 
 /**
  * Exchanges `progress` frames with the peer, and tells how long a wait for an answer may last. All times are monotonic
- * ms. A peer without that frame is followed with echoes. An idle link has no timer and sends nothing.
+ * ms. An idle link has no timer and sends nothing.
  */
 export class LinkProgress {
   /** The time until which the incomplete frame has arrived at the least rate, and the time of its first byte. */
@@ -75,8 +75,6 @@ export class LinkProgress {
   #peakBytes = 0
   #peakAt = Number.NEGATIVE_INFINITY
   #wasHolding = false
-  /** When the unanswered echo was sent. */
-  #echoAt: number | undefined
   #probe: Probe | undefined
 
   constructor(owner: ProgressOwner, link: ProgressLink) {
@@ -114,9 +112,9 @@ export class LinkProgress {
 
   /** The bytes that probably wait in the link or the network: those unconfirmed, less what reports have yet to cover. */
   get backlog(): number {
-    const { written, queued } = this.#link
+    const { written, queued, remote } = this.#link
     const unreported = this.#sendRate * (this.#roundTrip + PROGRESS_INTERVAL_MS)
-    return queued + (this.isReported ? Math.max(0, written - this.#sent.delivered - unreported) : 0)
+    return queued + (remote === undefined ? 0 : Math.max(0, written - this.#sent.delivered - unreported))
   }
 
   /** How long the frame that is being handled took to arrive. It is 0 for a small one. */
@@ -126,7 +124,7 @@ export class LinkProgress {
 
   /** Whether the peer sends `progress` frames. */
   get isReported(): boolean {
-    return this.#link.remote?.features?.includes(PROGRESS_FEATURE) === true
+    return this.#link.remote !== undefined
   }
 
   /** Stands for everything queued so far. Consecutive small frames share one object. */
@@ -136,7 +134,6 @@ export class LinkProgress {
     if (this.#latest !== undefined && traffic - this.#latestTraffic < PROGRESS_BYTES) return this.#latest
     this.#latestTraffic = traffic
     this.#latest = this.#sent.follow(written + queued)
-    if (this.#timer === undefined && this.#needsEcho) this.#schedule()
     return this.#latest
   }
 
@@ -195,9 +192,7 @@ export class LinkProgress {
     // A link that has yet to open never resumes, so the timeout starts again here.
     const isReopening = this.#link.remote === undefined && now - this.#interruptedAt < timeout
     if (this.#link.isInterrupted || isReopening) return PROGRESS_INTERVAL_MS
-    const awaitsEcho =
-      this.#needsEcho && !this.#sent.has(this.#link.written) && this.#isRecent(this.#echoAt ?? Infinity)
-    return transfer.arrivedAt === undefined && (this.isSending || awaitsEcho) ? PROGRESS_INTERVAL_MS : 0
+    return transfer.arrivedAt === undefined && this.isSending ? PROGRESS_INTERVAL_MS : 0
   }
 
   /** The last time at which the transfer is known to have been on its way. */
@@ -227,7 +222,6 @@ export class LinkProgress {
   /** Call when the stream has opened, and again at the peer's hello. */
   opened(): void {
     this.#openedAt = this.#owner.clock.monotonic()
-    if (this.#needsEcho) this.#schedule()
   }
 
   /** Call when the link continues on a new connection. The outage counts against no timeout. */
@@ -289,30 +283,6 @@ export class LinkProgress {
     this.#recentBytes = this.receiveRate(now) * RATE_PERIOD_MS + link.read - this.#reported
     this.#reported = link.read
     this.#reportedAt = now
-    if (this.#needsEcho) this.#echo()
-    else if (this.isReported)
-      link.send(Kind.progress, encodeProgress({ received: link.read, backlogged: this.#sent.backlogged }), false)
-  }
-
-  get #needsEcho(): boolean {
-    const isOpen = this.#latest !== undefined && this.#latest.arrivedAt === undefined
-    return isOpen && this.#link.remote !== undefined && !this.isReported
-  }
-
-  /** An echo confirms what was written before it. While it is late, those bytes are taken to be travelling. */
-  #echo(): void {
-    const now = this.#owner.clock.monotonic()
-    const { written } = this.#link
-    this.#schedule()
-    if (this.#echoAt !== undefined) {
-      if (now - this.#echoAt > this.#roundTrip && this.#isRecent(this.#echoAt)) this.#sent.movedAt = now
-    } else if (!this.#sent.has(written)) {
-      this.#echoAt = now
-      const answered = (): void => {
-        this.#echoAt = undefined
-        this.reported({ received: written, backlogged: false })
-      }
-      this.#link.echo().then(answered, () => {})
-    }
+    link.send(Kind.progress, encodeProgress({ received: link.read, backlogged: this.#sent.backlogged }), false)
   }
 }

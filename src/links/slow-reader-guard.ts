@@ -36,8 +36,7 @@ export class SlowReaderGuard {
     let waiting = 0
     for (const link of links) {
       const stalled = this.#stalledFor(link, now)
-      const { isSending, isReported } = link.progress
-      const awaitsNetwork = isSending || link.isInterrupted || (isReported && stalled < REPORT_WAIT_MS)
+      const awaitsNetwork = link.progress.isSending || link.isInterrupted || stalled < REPORT_WAIT_MS
       waiting += awaitsNetwork ? link.queued / MOVING_DISCOUNT : link.queued
       if (waiting <= MAX_QUEUES * this.#limits.queueBytes && stalled <= this.#limits.readTimeout) continue
       yield [link, new MeshError('ERR_LIMIT', `${link.peer} does not read its replies`)]

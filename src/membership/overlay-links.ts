@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { PROGRESS_BYTES } from '../../protocols/framing/constants.ts'
 import { decodeMessage, encodeMessage } from '../../protocols/overlay/codec.ts'
-import { BUSY_RESPONSES_FEATURE, HEARTBEATS_FEATURE, OVERLAY_PROTOCOL } from '../../protocols/overlay/constants.ts'
+import { OVERLAY_PROTOCOL } from '../../protocols/overlay/constants.ts'
 import type { OverlayMessage } from '../../protocols/overlay/messages.ts'
 import type { Host } from '../base/ports.ts'
 import type { Transfer } from '../links/progress.ts'
@@ -64,7 +64,7 @@ export class OverlayLinks implements LinkHandler, Traffic {
     return !this.#foreign.has(peer)
   }
 
-  /** Forgets that a peer lacks the protocol, because it may restart with another version. */
+  /** Forgets that a peer lacks the protocol, because it may only have been starting or stopping. */
   disconnected(peer: string): void {
     this.#foreign.delete(peer)
   }
@@ -72,13 +72,11 @@ export class OverlayLinks implements LinkHandler, Traffic {
   /** Best effort: the next anti-entropy exchange repairs any loss. */
   send(to: readonly string[], message: OverlayMessage): void {
     if (!this.#listener.isRunning()) return
-    const frame = encodeMessage(message)
+    const { kind, body } = encodeMessage(message)
     for (const peer of to) {
       if (!this.#host.isConnected(peer)) continue
       try {
         for (const link of this.#linksTo(peer)) {
-          const readable = readableOn(link, message)
-          const { kind, body } = readable === message ? frame : encodeMessage(readable)
           // An ack ends the peer's wait in `announced`, so it must not overtake the changes that were sent before it.
           if (message.kind === 'ack') link.sendInOrder(kind, body)
           else link.send(kind, body, isCounted(message))
@@ -147,13 +145,4 @@ export class OverlayLinks implements LinkHandler, Traffic {
     this.#foreign.add(peer)
     this.#listener.foreign(peer)
   }
-}
-
-/** Replaces a message that the peer's release does not know. */
-function readableOn({ remote }: Link, message: OverlayMessage): OverlayMessage {
-  if (message.kind === 'heartbeat' && !remote?.features?.includes(HEARTBEATS_FEATURE))
-    return { kind: 'summary', hash: message.hash }
-  if (message.kind === 'busyResponse' && !remote?.features?.includes(BUSY_RESPONSES_FEATURE))
-    return { ...message, kind: 'pingResponse' }
-  return message
 }

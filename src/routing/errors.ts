@@ -4,7 +4,6 @@ import { MeshError } from '../../protocols/errors.ts'
 
 /** `unauthorizedHosts` counts the nodes that announce the agent but are not authorized to host it. */
 export function noAgentError(name: string, unauthorizedHosts = 0): MeshError {
-  // The examples of release 0.1.0 print this text.
   const unknown = `no agent named ${name} is known`
   const unbound = `${unauthorizedHosts} node(s) announce it, but no host rule binds the name to them.`
   const message = unauthorizedHosts === 0 ? unknown : `${unknown}. ${unbound}`

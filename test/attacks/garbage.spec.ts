@@ -6,7 +6,7 @@ import { encodeCredit } from '../../protocols/framing/messages.ts'
 import type { RandomSource } from '../../src/base/ports.ts'
 import type { Agent, Node, NodeEvent } from '../../src/index.ts'
 import { seededRng } from '../../src/testing/random.ts'
-import { frame, HELLO as hello, helloOf } from '../kit/frames.ts'
+import { frame, HELLO as hello } from '../kit/frames.ts'
 import { hostProcess } from '../kit/host-process.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { connectRawPeer, type RawPeer } from '../kit/raw-peer.ts'
@@ -40,7 +40,6 @@ const attacks: Record<string, { says: Uint8Array[]; code: string }> = {
   'two hellos': { says: [hello, hello], code: 'ERR_PROTOCOL' },
   'a hello that is not MessagePack': { says: [frame(HELLO, bytes(0xc1, 0xff, 0xff))], code: 'ERR_MALFORMED' },
   'a hello that is not a map': { says: [frame(HELLO, bytes(0x2a))], code: 'ERR_MALFORMED' },
-  'a hello of another version': { says: [helloOf(99)], code: 'ERR_UNSUPPORTED' },
   'an unknown framing kind': { says: [hello, frame(0x0f, bytes(1))], code: 'ERR_PROTOCOL' },
   'an unknown protocol kind': { says: [hello, frame(0x6f, bytes(1))], code: 'ERR_PROTOCOL' },
   'an HTTP request': {

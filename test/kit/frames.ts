@@ -10,8 +10,5 @@ export function frame(kind: number, body: Uint8Array): Uint8Array {
   return writer.seal()
 }
 
-export const helloOf = (version: number): Uint8Array =>
-  frame(0, encodeHello({ version, frames: 100, bytes: 100_000, maxFrame: 1 << 20, formats: ['messagepack'] }))
-
 /** The first frame of every stream. */
-export const HELLO = helloOf(1)
+export const HELLO = frame(0, encodeHello({ frames: 100, bytes: 100_000, maxFrame: 1 << 20, formats: ['messagepack'] }))

@@ -116,7 +116,7 @@ export async function linkHosts(count: number, limits: Partial<LinkTableOptions[
   return { world: w, time: w.time, all, a, b }
 }
 
-const HELLO: Hello = { version: 1, frames: 1024, bytes: 262_144, maxFrame: 1 << 20, formats: ['messagepack'] }
+const HELLO: Hello = { frames: 1024, bytes: 262_144, maxFrame: 1 << 20, formats: ['messagepack'] }
 
 /** Encodes and concatenates frames. */
 export function framed(...frames: [kind: number, body: Uint8Array][]): Uint8Array {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { COUNTED, Kind, PROGRESS_FEATURE } from '../../protocols/framing/constants.ts'
+import { COUNTED, Kind } from '../../protocols/framing/constants.ts'
 import { encodeProgress } from '../../protocols/framing/messages.ts'
 import type { Channel } from '../../src/base/ports.ts'
 import { PendingCalls } from '../../src/links/pending-calls.ts'
@@ -31,15 +31,8 @@ describe("a link's progress", () => {
     assert.equal(await secondsUntilTimeout(hosts, 10), 2)
   })
 
-  it('is followed with echoes if the peer sends no reports', async () => {
-    const hosts = await linkHosts(2, {}, { bandwidth: 32_000 })
-    for (const { table } of hosts.all) table.hello.features = []
-    assert.equal(await secondsUntilTimeout(hosts, 320_000), 12)
-  })
-
-  it('waits for the first echo if a transfer is marked only when it is overdue', async () => {
-    const { time, a, b, all } = await linkHosts(2, {}, { bandwidth: 32_000 })
-    for (const { table } of all) table.hello.features = []
+  it('prolongs a wait if a transfer is marked only when it is overdue', async () => {
+    const { time, a, b } = await linkHosts(2, {}, { bandwidth: 32_000 })
     const { progress } = a.to(b)
     a.to(b).send(WORD, new Uint8Array(320_000), true)
     await time.advance(5_000)
@@ -70,20 +63,18 @@ describe("a link's progress", () => {
     assert.deepEqual([a.table.movedAt(b.peer), b.table.movedAt(a.peer)], [-Infinity, -Infinity])
   })
 
-  it('is reported only to a peer that announces the feature', async () => {
+  it('is reported once for a frame that arrives at once', async () => {
     const { world, time, a, b } = await linkHosts(2)
-    for (const features of [[], [PROGRESS_FEATURE]]) {
-      const peer = await rogue(world, a.place, b)
-      peer.channel.write(framed(hello({ features }), [WORD | COUNTED, new Uint8Array(20_000)]))
-      await time.advance(5_000)
-      assert.equal(peer.frames.filter(({ kind }) => kind === Kind.progress).length, features.length)
-    }
+    const peer = await rogue(world, a.place, b)
+    peer.channel.write(framed(hello(), [WORD | COUNTED, new Uint8Array(20_000)]))
+    await time.advance(5_000)
+    assert.equal(peer.frames.filter(({ kind }) => kind === Kind.progress).length, 1)
   })
 
   it('is not kept up by reports without data', async () => {
     const { world, time, a, b } = await linkHosts(2)
     const { channel } = await rogue(world, a.place, b)
-    channel.write(framed(hello({ features: [PROGRESS_FEATURE] })))
+    channel.write(framed(hello()))
     for (let i = 0; i < 5; i++)
       channel.write(framed([Kind.progress, encodeProgress({ received: 2 ** 40, backlogged: true })]))
     await time.advance(1_000)

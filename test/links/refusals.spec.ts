@@ -21,7 +21,6 @@ describe('link protocol violations', () => {
     'a message before the hello': { bytes: [framed([WORD | COUNTED, text('x')])], code: 'ERR_PROTOCOL' },
     'credit before the hello': { bytes: [framed([Kind.credit, Uint8Array.of(1, 1)])], code: 'ERR_PROTOCOL' },
     'a second hello': { bytes: [framed(hello(), hello())], code: 'ERR_PROTOCOL' },
-    'another version of framing': { bytes: [framed(hello({ version: 99 }))], code: 'ERR_UNSUPPORTED' },
     'a hello without its fields': { bytes: [framed([Kind.hello, text('\xc0')])], code: 'ERR_MALFORMED' },
     'a hello of many bytes': { bytes: [framed([Kind.hello, new Uint8Array(5_000)])], code: 'ERR_MALFORMED' },
     'an unknown kind of framing': { bytes: [framed(hello(), [0x07, text('x')])], code: 'ERR_PROTOCOL' },

@@ -91,7 +91,7 @@ function overlay(value: OverlayMessage, notes: Note[]): string {
   return frame(kind | COUNTED, value.kind, body, notes)
 }
 
-const hello = { version: 1, frames: 1_024, bytes: 262_144, maxFrame: 1_048_576, formats: ['messagepack'] } as const
+const hello = { frames: 1_024, bytes: 262_144, maxFrame: 1_048_576, formats: ['messagepack'] } as const
 const request = { source: '/client', type: 'greet', routing: { target: 'greeter' } }
 const reply = { source: '/greeter', type: 'greet.reply', lineage: 'a0123456789' }
 const tracked = {

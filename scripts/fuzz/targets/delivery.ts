@@ -113,13 +113,13 @@ export const delivery: readonly Target[] = [
     write: framing.encodeHello,
     values: [
       {
-        version: 1,
         frames: 100,
         bytes: 100_000,
         maxFrame: 1 << 20,
         runtime: 'javascript',
         formats: ['messagepack'],
-        compressions: ['gzip']
+        compressions: ['gzip'],
+        resumes: true
       }
     ]
   }),

@@ -99,7 +99,7 @@ export class LateBroadcasts {
     this.#scannedAt = now
     for (const [source, check] of this.#checks) {
       const { peer } = source
-      if (source.ended || !this.#host.alive(peer)) this.unavailable(source, now, sink)
+      if (source.ended || !this.#host.alive(peer)) this.#estimate(source, check, now, sink)
       else if (!this.#isDue(source, check, now)) continue
       else if (check.queries >= MAX_QUERIES) this.#finish(source, true, now, sink)
       else {
@@ -125,10 +125,8 @@ export class LateBroadcasts {
     if (!isLate || check.lag + time - now >= PROMPT_MS) this.#finish(source, isLate, now, sink)
   }
 
-  /** The publisher is gone or its release has no clock query, so the estimate has to do. */
-  unavailable(source: CausalSource, now: number, sink: Effects): void {
-    const check = this.#checks.get(source)
-    if (check === undefined) return
+  /** The publisher is gone and cannot be asked, so the estimate decides. */
+  #estimate(source: CausalSource, check: Check, now: number, sink: Effects): void {
     const isLate = seemsLate(source, check)
     // Either clock may have been corrected.
     if (isLate) source.clockLead = undefined

@@ -66,8 +66,7 @@ export type CausalInput =
   | { kind: 'synced'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
   | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
-  /** `answer` is undefined if the peer's release has no clock query. */
-  | { kind: 'clock'; peer: string; answer: ClockAnswer | undefined }
+  | { kind: 'clock'; peer: string; answer: ClockAnswer }
   /** A link that carried ordered messages to the peer has closed. */
   | { kind: 'severed'; peer: string }
   /** The peer has left, or was declared dead and is not reconnecting. */
@@ -236,9 +235,11 @@ export class CausalOrder<T> {
         if (source !== undefined) source.promisedAt = now
         break
       }
-      case 'clock':
-        this.#clock(input.peer, input.answer, now, sink)
+      case 'clock': {
+        const source = this.arrivals.broadcastsOf(input.peer)
+        if (source !== undefined) this.arrivals.lateBroadcasts.answered(source, input.answer, now, sink)
         break
+      }
       case 'severed':
         this.sending.severed(input.peer)
         break
@@ -315,14 +316,6 @@ export class CausalOrder<T> {
     if (source === undefined || number <= source.passed) return
     const received = dependencies.map((dependency) => ({ ...dependency, role: 0 }))
     this.arrivals.fill(source, previous, number, received, now)
-  }
-
-  #clock(peer: string, answer: ClockAnswer | undefined, now: number, sink: Sink<CausalEffect<T>>): void {
-    const { lateBroadcasts } = this.arrivals
-    const source = this.arrivals.broadcastsOf(peer)
-    if (source === undefined) return
-    if (answer === undefined) lateBroadcasts.unavailable(source, now, sink)
-    else lateBroadcasts.answered(source, answer, now, sink)
   }
 
   #force(source: CausalSource, reason: 'timeout' | 'full', now: number, sink: Sink<CausalEffect<T>>): void {

@@ -5,7 +5,7 @@ import { LateBroadcasts } from '../../../src/causality/core/late-broadcasts.ts'
 import type { CausalEffect } from '../../../src/causality/core/types.ts'
 
 /** The publisher's clock is `lead` ms ahead. `answer` gives the ms that a query takes to reach it. */
-function receiver({ lead = 0, isConnected = true, answer = (): number | 'never' | 'unsupported' => 0 } = {}) {
+function receiver({ lead = 0, isConnected = true, answer = (): number | 'never' => 0 } = {}) {
   const host = { alive: () => true, isConnected: () => isConnected, wallLead: () => 0, random: () => 0.5 }
   const late = new LateBroadcasts(host)
   const source = new CausalSource('publisher', 1, DeliveryPath.broadcast)
@@ -18,8 +18,7 @@ function receiver({ lead = 0, isConnected = true, answer = (): number | 'never' 
       if (effect.kind !== 'clock-query') return
       seen.queries++
       const delay = answer()
-      if (delay === 'unsupported') late.unavailable(source, now, sink)
-      else if (delay !== 'never') {
+      if (delay !== 'never') {
         now += delay
         late.answered(source, { token: effect.query.token, time: now + lead }, now, sink)
       }
@@ -99,15 +98,13 @@ describe('core/causality: late broadcasts', () => {
     assert.deepEqual(seen, { queries: 6, reported: [1] })
   })
 
-  for (const publisher of ['is gone', 'runs an earlier release']) {
-    it(`are estimated from the fastest packet if the publisher ${publisher}`, () => {
-      const { seen, source, broadcast, advance } = receiver({ lead: 8_000, answer: () => 'unsupported' })
-      if (publisher === 'is gone') source.end()
-      for (const age of [10, 8_000]) {
-        broadcast(age)
-        advance(2_000)
-      }
-      assert.deepEqual(seen.reported, [2])
-    })
-  }
+  it('are estimated from the fastest packet if the publisher is gone', () => {
+    const { seen, source, broadcast, advance } = receiver({ lead: 8_000 })
+    source.end()
+    for (const age of [10, 8_000]) {
+      broadcast(age)
+      advance(2_000)
+    }
+    assert.deepEqual(seen, { queries: 0, reported: [2] })
+  })
 })

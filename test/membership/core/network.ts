@@ -20,8 +20,8 @@ export interface NetworkOptions {
   /** Frame loss in both directions. It models full queues, since real links are reliable. */
   loss?: number
   membership?: Partial<MembershipOptions>
-  /** Peers of an older release, which get summaries in place of heartbeats. */
-  lacksHeartbeats?: (peer: string) => boolean
+  /** Replaces heartbeats with summaries, so that nodes go on pinging. It is the baseline for detection times. */
+  usesPings?: boolean
   /** Ticks are due at multiples of their interval, as on the system clock. A late tick then shortens the next wait. */
   alignsTicks?: boolean
   /** The ms that a dial takes in addition to the delay. */
@@ -248,7 +248,7 @@ export class Network {
   }
 
   #send(node: SimulatedNode, to: string, message: OverlayMessage): void {
-    const needsSummary = message.kind === 'heartbeat' && this.options.lacksHeartbeats?.(to)
+    const needsSummary = message.kind === 'heartbeat' && this.options.usesPings
     const frame = encodeMessage(needsSummary ? { kind: 'summary', hash: message.hash } : message)
     node.framesSent++
     node.bytesSent += frame.body.byteLength

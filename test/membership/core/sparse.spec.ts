@@ -17,17 +17,16 @@ describe('membership in a sparse overlay', () => {
     assert.deepEqual(eventsOf(network, 'member-suspect'), [])
   })
 
-  eachSeed('reports silent failures within the failure timeout, also among older peers', (seed, random) => {
-    const older = someOf(PEERS, seed % 2 === 0 ? 0 : 8, random)
-    const network = ring({ seed, lacksHeartbeats: (peer) => older.includes(peer) })
+  eachSeed('reports silent failures within the failure timeout', (seed, random) => {
+    const network = ring({ seed })
     const longest = Math.max(...detectionTimes(network, someOf(PEERS, 1 + (seed % 3), random)))
     assert.ok(longest <= FAILURE_TIMEOUT, `${longest} ms`)
   })
 
   it('detects a silent failure as early with heartbeats as with pings [slow]', () => {
-    const [heartbeats, pings] = [false, true].map((lacks) => {
+    const [heartbeats, pings] = [false, true].map((usesPings) => {
       const times = Array.from({ length: 12 }, (_, seed) =>
-        detectionTimes(ring({ seed, lacksHeartbeats: () => lacks }), someOf(PEERS, 1, seeded(seed)))
+        detectionTimes(ring({ seed, usesPings }), someOf(PEERS, 1, seeded(seed)))
       ).flat()
       return times.reduce((sum, time) => sum + time) / times.length
     })

@@ -2,7 +2,7 @@
 
 export interface RememberedPeer {
   readonly peer: string
-  /** Undefined if the peer has no data folder, or runs a release without the rejoin check. */
+  /** Undefined if the peer has no data folder, or announced no tag. */
   readonly tag: string | undefined
   readonly addresses: readonly string[]
   /** When this node first and last saw the peer, in wall-clock ms. */

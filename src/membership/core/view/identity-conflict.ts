@@ -29,7 +29,7 @@ export interface Resolution {
  * record that outranks ours, and we reply to both with a higher incarnation. Only a running copy can reply in turn.
  *
  * The size of a reply's step encodes a hash of the record it replies to and a rank that grows with uptime. The
- * evidence is therefore signed, and members of every version forward it. A process steps back only for a higher record
+ * evidence is therefore signed, and other members forward it. A process steps back only for a higher record
  * whose signer was not stepping back, so at least one copy continues.
  */
 export class IdentityConflict {
@@ -91,8 +91,7 @@ export class IdentityConflict {
       const rank = incarnation - firstReplyTo(own)
       if (rank >= 0 && rank < RANKS) return rank
     }
-    // Earlier versions always step by one and never step back.
-    return incarnation === this.#requested + 1 ? RANKS : undefined
+    return undefined
   }
 
   /** From 1, rising each time the uptime triples. */
