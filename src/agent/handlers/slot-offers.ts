@@ -143,7 +143,9 @@ export class SlotOffers {
     const flow = flowOf(item)
     if (isCausal(item) && !this.#blocked.has(flow)) {
       const { peer } = item
-      const awayAt = (): number => (this.#links.reconnections?.isInOutage(peer) ? this.#clock.monotonic() : 0)
+      const { reconnections } = this.#links
+      const awayAt = (): number =>
+        reconnections?.canResume(peer) && !reconnections.isSteady(peer) ? this.#clock.monotonic() : 0
       const timer = afterStall(this.#clock, BLOCK_TIMEOUT_MS, awayAt, () => this.#blocked.delete(flow))
       this.#blocked.set(flow, timer)
     }

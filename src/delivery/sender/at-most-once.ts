@@ -4,6 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
+import { isAway } from '../../links/core/peer-state.ts'
 import type { StreamLink } from '../../links/link.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
@@ -221,7 +222,8 @@ export class AtMostOnce {
     deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
     const { links, clock } = this.#components
-    const movedAt = (): number => (links.reconnections.isAway(peer) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
+    const movedAt = (): number =>
+      isAway(links.reconnections.stateOf(peer)) ? clock.monotonic() : Number.NEGATIVE_INFINITY
     await this.#awaitCapacity(wait, overrides, deadlines, movedAt)
     return this.post(template, data, overrides, deadlines)
   }

@@ -115,7 +115,7 @@ export class ClientCall implements Due, HasId, Answered {
     // The server reports the expiry. Without that report, the answer may be held up by an outage that has just begun.
     const expiryWait = this.timeout === undefined || !link.canResume ? 0 : Math.min(timeout, MAX_EXPIRY_WAIT_MS)
     let left = link.progress.timeLeft(transfer, this.sentAt, timeout + expiryWait)
-    if (!this.hasMoved && (this.timeout === undefined || !link.progress.isReported)) return left
+    if (!this.hasMoved && (this.timeout === undefined || link.remote === undefined)) return left
     for (const { progress } of link.siblings()) {
       left = Math.max(left, progress.movedAt + timeout - link.now(), progress.isReceiving ? PROGRESS_INTERVAL_MS : 0)
     }
