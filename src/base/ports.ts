@@ -192,6 +192,8 @@ export interface Host {
   admits?: (peer: string, via?: string) => Promise<boolean>
   /** Why the peer refused this node's certificate on their last connection, as the end of a sentence. */
   refusalBy?: (peer: string) => string | undefined
+  /** The `ERR_INCOMPATIBLE` with which this host refused the peer's latest connection for its protocol level. */
+  levelRefusal?: (peer: string) => MeshError | undefined
   /** Set by the node. Tells `to` that a limit of this relay cuts off `peer`. Resolves within a second, and never rejects. */
   onRelayLimit?: (to: string, limit: RelayLimit, peer: string) => Promise<void>
   /** Set by the node. Describes the limit of a relay that has recently cut off the peer. */

@@ -4,6 +4,7 @@ import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { MeshError } from '../../protocols/errors.ts'
 import { INVITATIONS } from '../../protocols/invitations/constants.ts'
+import { LEVEL } from '../../protocols/level.ts'
 import { decodeVerdict, encodeBundle, encodeVerdict } from '../../protocols/roles/codec.ts'
 import { ADMISSION, MAX_BUNDLE_BYTES } from '../../protocols/roles/constants.ts'
 import type { AdmissionReason } from '../../protocols/roles/messages.ts'
@@ -93,7 +94,7 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
     if (!this.#canHold) throw guardError('security.certificate.ca', 'libp2p')
     this.#judge = judge
     this.#libp2p.use(async (stream, connection, next) => {
-      const held = stream.protocol === ADMISSION ? undefined : this.#held.get(connection)
+      const held = stream.protocol === ADMISSION || stream.protocol === LEVEL ? undefined : this.#held.get(connection)
       if (held !== undefined && stream.protocol === INVITATIONS) held.earlyCall ??= stream
       if (held !== undefined && held.earlyCall !== stream && !(await held.opened.promise))
         throw new MeshError('ERR_UNTRUSTED', 'The peer is not admitted.')

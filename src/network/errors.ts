@@ -12,6 +12,13 @@ export function unreachable(peer: string, cause: unknown): MeshError {
   })
 }
 
+/** The `ERR_INCOMPATIBLE` among the causes of a failed dial or stream, if the peer has another protocol level. */
+export function incompatibilityOf(error: unknown): MeshError | undefined {
+  if (error instanceof MeshError && error.code === 'ERR_INCOMPATIBLE') return error
+  if (error instanceof AggregateError) return error.errors.map(incompatibilityOf).find(Boolean)
+  return error instanceof Error ? incompatibilityOf(error.cause) : undefined
+}
+
 /** A dial error whose message is already an explanation. It has no code, so it never proves that a peer is gone. */
 export class DialFailure extends Error {}
 

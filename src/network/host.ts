@@ -33,7 +33,7 @@ import type { HostLimits } from './limits.ts'
 import { roundTripOf } from './patches/internals.ts'
 import { stopLibp2p } from './patches/shutdown.ts'
 
-/** Addresses accepted per call of `learn`. Relayed ones have their own limit, because older peers list them last. */
+/** Addresses accepted per call of `learn`. Relayed ones have their own limit, so that direct ones cannot crowd them out. */
 const MAX_LEARNED = { direct: 16, relayed: 4 }
 /** Protocol prefix and peer tag that mark a connection as needed for relaying. */
 const RELAY_PROTOCOLS = '/libp2p/circuit/relay/'
@@ -58,6 +58,7 @@ export class Libp2pHost implements Host {
   distance: (peer: string) => number | undefined = () => undefined
   isMember: (peer: string) => boolean = () => false
   refusalBy: (peer: string) => string | undefined = () => undefined
+  levelRefusal: (peer: string) => MeshError | undefined = () => undefined
   /** Whether the gate or certificate admission forbids a peer whose latest IP address is `ip`. */
   forbids: (peer: string, ip: string | undefined) => boolean = () => false
   onDirect: (peer: string) => void = () => {}

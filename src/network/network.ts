@@ -25,6 +25,7 @@ import { rankOf, transportOf } from './dialing/transports.ts'
 import { ConnectionGate, type ConnectionGateOptions } from './gate/connection-gate.ts'
 import { Libp2pHost } from './host.ts'
 import { kademlia } from './kademlia.ts'
+import { LevelCheck } from './level-check.ts'
 import { defaultHostLimits, type HostLimits } from './limits.ts'
 import { checkedFactories, type Libp2pModules, requireProtection, withServices } from './modules.ts'
 import { Nat } from './nat/nat.ts'
@@ -117,6 +118,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     admission: (components: object) => new CertificateAdmission(components, gate, limits.dialTimeout),
     // After admission, so that its check runs first: admission would hold its stream.
     rejoining: (components: object) => new RejoinDialer(components, gate.gater, limits.dialTimeout),
+    // Last, so that it sees every connection: a check that holds one hides it from those listed before it.
+    levelCheck: (components: object) => new LevelCheck(components, gate, limits.dialTimeout),
     detours: (components: DetourComponents) => new DetourConnector(components)
   }
   const libp2p = await createLibp2p({
@@ -157,10 +160,12 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   reopenGossipStreams(libp2p, libp2p.services.gossip)
   answerRequestsOnce(libp2p.services.gossip)
   const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours, names)
-  const { admission } = libp2p.services
+  const { admission, levelCheck } = libp2p.services
+  levelCheck.attach(libp2p, libp2p.services.gossip.protocols)
   libp2p.services.rejoining.attach(libp2p)
   admission.attach(libp2p)
   host.refusalBy = (peer) => admission.refusalBy(peer)
+  host.levelRefusal = (peer) => levelCheck.refusalOf(peer)
   host.forbids = (peer, ip) => !gate.permitsAddress(ip, peer) || admission.forbids(peer)
   discovery.attach(libp2p, (peer) => host.isMember(peer))
   libp2p.services.pruner.isMember = (peer) => host.isMember(peer)

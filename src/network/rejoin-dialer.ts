@@ -6,6 +6,7 @@ import { lpStream } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../protocols/errors.ts'
 import { INVITATIONS } from '../../protocols/invitations/constants.ts'
+import { LEVEL } from '../../protocols/level.ts'
 import { MAX_TAG_BYTES, REJOIN } from '../../protocols/rejoin/constants.ts'
 import { ADMISSION } from '../../protocols/roles/constants.ts'
 import type { FormerPeer, Rejoining, RejoinOutcome } from '../base/ports.ts'
@@ -17,7 +18,7 @@ import { dialUnqueued } from './patches/internals.ts'
 const ADDRESS_DELAY_MS = 250
 
 /** The protocols that run before a connection opens. The peer's admission may wait for a renewal. */
-const CHECKS: readonly string[] = [REJOIN, ADMISSION, INVITATIONS]
+const CHECKS: readonly string[] = [LEVEL, REJOIN, ADMISSION, INVITATIONS]
 
 interface Expectation {
   readonly tag: string | undefined

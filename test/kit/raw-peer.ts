@@ -2,12 +2,22 @@ import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import type { Connection, Libp2p, PrivateKey, Stream } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
+import { lpStream } from '@libp2p/utils'
 import { yamux } from '@libp2p/yamux'
 import { multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p, type ServiceFactoryMap } from 'libp2p'
+import { encodeVersion, LEVEL, PROTOCOL_LEVEL, RELEASE } from '../../protocols/level.ts'
 import type { Node } from '../../src/index.ts'
 
 const MANY = 100_000
+
+/** Makes a bare libp2p host answer the question for its protocol level. */
+export async function nameLevel(libp2p: Libp2p, answer = encodeVersion({ level: PROTOCOL_LEVEL, release: RELEASE })) {
+  await libp2p.handle(LEVEL, async (stream) => {
+    await lpStream(stream).write(answer)
+    await stream.close()
+  })
+}
 
 /** A bare libp2p host on which tests write raw bytes to any mesh protocol. */
 export class RawPeer implements AsyncDisposable {
@@ -30,6 +40,7 @@ export class RawPeer implements AsyncDisposable {
       services: { identify: identify(), ...services }
     })
     try {
+      await nameLevel(libp2p)
       return new RawPeer(libp2p, await libp2p.dial(multiaddr(address)))
     } catch (error) {
       await libp2p.stop()

@@ -1,6 +1,7 @@
-/** Fuzz targets for the layers of a TCP connection: Noise messages and Yamux frames. */
+/** Fuzz targets for the layers of a TCP connection: Noise messages, Yamux frames and the protocol level. */
 
 import { isDeepStrictEqual } from 'node:util'
+import { decodeVersion, encodeVersion } from '../../../protocols/level.ts'
 import { NoiseMessageReader } from '../../../src/network/noise/message-reader.ts'
 import { Flag, FrameType, HEADER_BYTES, writeHeader, YamuxReader } from '../../../src/network/yamux/frames.ts'
 import { type Target, target, Unequal } from './target.ts'
@@ -56,5 +57,11 @@ export const connections: readonly Target[] = [
         yamuxFrame(FrameType.ping, Flag.ack, 0, 2 ** 32 - 1)
       ])
     ]
+  }),
+  target({
+    name: 'protocol level',
+    read: decodeVersion,
+    write: encodeVersion,
+    values: [{ level: 1, release: '0.6.0' }]
   })
 ]

@@ -10,6 +10,7 @@ import { Limiter } from '../../base/limiter.ts'
 import { PeriodicCheck } from '../../base/periodic-check.ts'
 import type { Admission, Disk, Host, IssuerCall } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
+import { incompatibilityOf } from '../../network/errors.ts'
 import { certifiedName } from '../../system/tls/names.ts'
 import type { Roles } from '../roles/roles.ts'
 import type { RoleEvent } from '../roles/types.ts'
@@ -119,7 +120,8 @@ export class Enrolment {
     while (!this.#hasJoined) {
       const error = await this.#certify()
       if (error === undefined || this.#hasJoined) return
-      if (this.#refusal !== undefined) throw this.#refusal
+      const refusal = this.#refusal ?? incompatibilityOf(error)
+      if (refusal !== undefined) throw refusal
       if (this.#stopped.signal.aborted || clock.monotonic() >= deadline) throw error
       this.#report(error)
       // Unlike the node's timers, this one keeps a process without listeners alive.
