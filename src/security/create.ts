@@ -171,7 +171,7 @@ export function createSealing({ security, limits }: Config, components: SealingC
     silentFor: (peer) => sealing.silentFor(peer),
     mayAnswer: (peer) =>
       reconnections.isEnabled &&
-      !reconnections.isGone(peer) &&
+      reconnections.stateOf(peer) !== 'gone' &&
       sealing.unansweredFor(peer) < limits.resumeTimeout + KEY_RETRY_MS,
     retention: limits.retention.age,
     policy,
