@@ -3,7 +3,7 @@ import type { SignedRecord } from '../../protocols/overlay/messages.ts'
 import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Bound } from '../base/core/round-trip.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
-import { DIAL_TIMED_OUT } from '../network/errors.ts'
+import { DIAL_TIMED_OUT, incompatibilityOf } from '../network/errors.ts'
 import type { BootstrapSource } from './bootstrap.ts'
 import type { AnnouncementTracker } from './core/announcement-tracker.ts'
 import { peerOf } from './core/dial-scheduler.ts'
@@ -35,7 +35,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   readonly #waiters = new Waiters()
   readonly #listeners = new Set<(event: MembershipEvent) => void>()
   readonly #bootstrap: BootstrapSource
-  readonly #diagnostics = new JoinDiagnostics((peer) => this.#init.host.refusalBy?.(peer))
+  readonly #diagnostics: JoinDiagnostics
   /** When the connection to each member last closed, in monotonic ms. */
   readonly #lostAt = new WeakMap<Member, number>()
   readonly #signer: RecordSigner
@@ -57,6 +57,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     const { host, self, clock, rng, options = {} } = init
     const { bootstrap = [], recordLifetime = RECORD_LIFETIME_MS, leaveTimeout = LEAVE_TIMEOUT_MS, ...rest } = options
     this.#init = init
+    this.#diagnostics = new JoinDiagnostics(host)
     this.#options = withDefaults(rest)
     this.#leaveTimeout = leaveTimeout
     this.#bootstrap = typeof bootstrap === 'function' ? bootstrap : async () => bootstrap
@@ -178,6 +179,21 @@ export class MembershipDriver implements Membership, Pinning, Distances {
 
   joined(peers: number, options?: WaitOptions): Promise<void> {
     return this.#waiters.until(() => this.#machine.announced.exchanged >= peers, options)
+  }
+
+  /** Like `joined`, but rejects with `ERR_INCOMPATIBLE` if the only mesh within reach has another protocol level. */
+  async joinedOrRefused(peers: number, options?: WaitOptions): Promise<void> {
+    let found: ReturnType<JoinDiagnostics['incompatibility']>
+    await this.#waiters.until(() => {
+      const { exchanged } = this.#machine.announced
+      if (exchanged === 0 && peers > 0) found = this.#diagnostics.incompatibility(this.self.addresses)
+      return exchanged >= peers || found !== undefined
+    }, options)
+    if (found === undefined) return
+    const { target, refusal } = found
+    throw new MeshError('ERR_INCOMPATIBLE', `Cannot join the mesh at ${target}: ${refusal.message}`, {
+      details: { ...refusal.details, target }
+    })
   }
 
   /** `exchanged` is the peer count of `joined`. `isSettled` is false while a bootstrap dial or view exchange is pending. */
@@ -387,7 +403,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   }
 
   #dialFailed(target: string, reason: string, cause: unknown): void {
-    this.#diagnostics.record(target, { reason })
+    this.#diagnostics.record(target, { reason, refusal: incompatibilityOf(cause) })
     const source = this.#diagnostics.targets?.get(target)
     if (source === undefined) return
     // A name with many hosts often lists some that are down. That matters only to an isolated node.

@@ -1,11 +1,17 @@
 /** Explains why a node has not joined the mesh, from the results of its dials. */
 
+import type { MeshError } from '../../protocols/errors.ts'
 import { BoundedMap } from '../base/core/collections/bounded-map.ts'
+import type { Host } from '../base/ports.ts'
 import type { Member } from './core/types.ts'
 
 const MAX_OUTCOMES = 1_024
 /** Bootstrap addresses, and separately members, that one explanation lists. */
 const MAX_LISTED = 8
+
+/** `refusal` is set if the dial failed because the peer has another protocol level. */
+type Outcome = { reached: string } | { reason: string; refusal?: MeshError | undefined }
+type Refusals = Pick<Host, 'refusalBy' | 'levelRefusal'>
 
 /** Keeps the latest outcome of each dial, to explain why a node has too few peers. */
 export class JoinDiagnostics {
@@ -13,16 +19,14 @@ export class JoinDiagnostics {
   targets: ReadonlyMap<string, string> | undefined
   /** Why the bootstrap addresses could not be read. */
   sourceError: string | undefined
-  readonly #outcomes = new BoundedMap<string, { reached: string } | { reason: string }>(MAX_OUTCOMES)
+  readonly #outcomes = new BoundedMap<string, Outcome>(MAX_OUTCOMES)
+  readonly #host: Refusals
 
-  readonly #refusalBy: (peer: string) => string | undefined
-
-  /** `refusalBy` says why a peer has refused this node, if it has. */
-  constructor(refusalBy: (peer: string) => string | undefined = () => undefined) {
-    this.#refusalBy = refusalBy
+  constructor(host: Refusals = {}) {
+    this.#host = host
   }
 
-  record(target: string, outcome: { reached: string } | { reason: string }): void {
+  record(target: string, outcome: Outcome): void {
     this.#outcomes.touch(target, outcome)
   }
 
@@ -30,6 +34,24 @@ export class JoinDiagnostics {
   peerAt(target: string): string {
     const outcome = this.#outcomes.get(target)
     return outcome !== undefined && 'reached' in outcome ? outcome.reached : target.split('/p2p/').at(-1)!
+  }
+
+  /** The refusal of a bootstrap peer of another protocol level, once no other bootstrap target can lead to a join. */
+  incompatibility(own: readonly string[]): { target: string; refusal: MeshError } | undefined {
+    let found: { target: string; refusal: MeshError } | undefined
+    for (const target of this.targets?.keys() ?? []) {
+      if (isOwn(target, own)) continue
+      const outcome = this.#outcomes.get(target)
+      const refusal = this.#levelRefusalAt(target)
+      if (refusal !== undefined) found ??= { target, refusal }
+      else if (outcome === undefined || 'reached' in outcome) return undefined
+    }
+    return found
+  }
+
+  #levelRefusalAt(target: string): MeshError | undefined {
+    const outcome = this.#outcomes.get(target)
+    return outcome && ('reached' in outcome ? this.#host.levelRefusal?.(outcome.reached) : outcome.refusal)
   }
 
   /** Returns one sentence for each bootstrap target and each member that could not be dialled. */
@@ -53,18 +75,22 @@ export class JoinDiagnostics {
   }
 
   #statusOf(target: string, own: readonly string[], members: readonly Member[]): string {
-    if (own.some((address) => address === target || address.startsWith(`${target}/p2p/`)))
-      return "this node's own address"
+    if (isOwn(target, own)) return "this node's own address"
     const outcome = this.#outcomes.get(target)
     const peer = this.peerAt(target)
     if (members.some(({ record }) => record.peer === peer)) return 'joined'
     if (outcome === undefined) return 'no handshake yet; if this lasts, check firewalls and privateNetwork'
     if ('reason' in outcome) return outcome.reason
     return (
-      this.#refusalBy(outcome.reached) ??
+      this.#levelRefusalAt(target)?.message.replace(/\.$/, '') ??
+      this.#host.refusalBy?.(outcome.reached) ??
       'connected, but the peer sent no membership; check that it is a mesh node and admits this one'
     )
   }
+}
+
+function isOwn(target: string, own: readonly string[]): boolean {
+  return own.some((address) => address === target || address.startsWith(`${target}/p2p/`))
 }
 
 function truncate(lines: string[]): string[] {
