@@ -13,8 +13,6 @@ export const FIRST_PROTOCOL_KIND = 0x10
 export const COUNTED = 0x80
 export const Kind = { hello: 0x00, credit: 0x01, echo: 0x02, echoed: 0x03, padding: 0x04, progress: 0x05 } as const
 
-/** The hello feature of a node that sends and accepts `progress` frames. */
-export const PROGRESS_FEATURE = 'progress'
 /** A receiver reports within this many ms, once this many bytes are unreported or a frame is incomplete. */
 export const PROGRESS_INTERVAL_MS = 250
 export const PROGRESS_BYTES = 8_192

@@ -291,10 +291,6 @@ export class LinkTable implements Links, LinkOwner {
     this.reconnections.met(peer, hello.resumes === true)
   }
 
-  outdatedPeer(): string | undefined {
-    return undefined
-  }
-
   linkClosed(link: StreamLink, error: Error | undefined): void {
     if (link.direction === 'outbound') {
       this.#outbound.delete(link)

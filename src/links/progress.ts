@@ -122,11 +122,6 @@ export class LinkProgress {
     return this.#wasHolding && bytes > PROGRESS_BYTES ? Math.round(this.#link.heardAt - this.frameBeganAt) : 0
   }
 
-  /** Whether the peer sends `progress` frames. */
-  get isReported(): boolean {
-    return this.#link.remote !== undefined
-  }
-
   /** Stands for everything queued so far. Consecutive small frames share one object. */
   mark(): Transfer {
     const { written, queued, read } = this.#link

@@ -156,8 +156,6 @@ export interface Links {
   isTransferring?(peer: string): boolean
   /** Whether transfers with several peers compete for this node's network link. */
   readonly isCrowded?: boolean
-  /** A connected node whose version cannot read typed arrays, if there is one. */
-  outdatedPeer?(): string | undefined
   /**
    * Returns the outbound link, opening it on first use. Frames queue until it is open. Each `transport` and each
    * `securitySpec` has a separate link with its own order.

@@ -182,16 +182,6 @@ export class Reconnections {
   }
 
   /** @deprecated */
-  isInOutage(peer: string): boolean {
-    return this.canResume(peer) && !this.isSteady(peer)
-  }
-
-  /** @deprecated */
-  isGone(peer: string): boolean {
-    return this.stateOf(peer) === 'gone'
-  }
-
-  /** @deprecated */
   subscribe(listener: (event: { kind: ReconnectionEvent['kind']; peer: string }) => void): () => void {
     const kinds = { up: 'peer-reconnected', reconnecting: 'peer-reconnecting', gone: 'peer-gone' } as const
     return this.onChange(({ peer, state }) => state === 'overdue' || listener({ kind: kinds[state], peer }))
