@@ -38,6 +38,8 @@ const HELLO = f.map({
 const JOB = f.integer(Number.MIN_SAFE_INTEGER)
 
 const ITEM = f.variant('op', {
+  /** It has a message of its own, and the same form at every level. */
+  level: f.map({ level: f.integer(1), release: f.name(64) }),
   hello: HELLO,
   /** `until` is the number of jobs that the worker takes on this connection in all. It may decrease. */
   pull: f.map({ until: f.count }),

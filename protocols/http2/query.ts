@@ -120,7 +120,9 @@ export const PARAMETERS = {
     confirm: ['boolean', 'The worker calls extend before it starts a job, so a job that it never got can run at once'],
     commands: ['boolean', 'The worker runs its handlers through the route commands. Implies confirm'],
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
-    maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
+    maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes'],
+    level: ['integer', 'The protocol level of the Python package. Other workers leave it out', [1, 2 ** 31 - 1]],
+    release: ['string', "The Python package's version, for the error about another level"]
   },
   step: {
     ...STEP,

@@ -3,6 +3,7 @@
 from ._agent_calls import DiscoverOptions, PublishOptions, RequestOptions, SendOptions, StreamOptions
 from ._codecs import register_codec
 from ._http import ChildOptions, SubmitOptions
+from ._level import RELEASE
 from ._mesh_calls import LimitOptions, LimitSelector, ListOptions, ScheduleOptions
 from .async_client import AsyncJobHandle, AsyncJobs, AsyncMesh
 from .client import JobHandle, Jobs, Mesh
@@ -24,7 +25,7 @@ from .records import (
 from .subscription import AsyncSubscription, Subscription
 from .worker import Worker
 
-__version__ = "0.5.0"
+__version__ = RELEASE
 
 __all__ = [
     "AgentDescription",

@@ -2,18 +2,23 @@
 
 import asyncio
 import contextlib
+import json
 import logging
 import time
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import httpx
 
 from ._connections import Connections
 from ._http import Gateway, error_in, to_json
+from ._level import INCOMPATIBLE, PROTOCOL_LEVEL, RELEASE, gateway_without_level
 from ._logs import log
 from ._socket import Item, Socket
 from ._uploads import limit_unsent
 from .errors import MeshError, error_of
+
+if TYPE_CHECKING:
+    from websockets.asyncio.client import ClientConnection
 
 # Behind a balancer, the next try may reach another gateway.
 _TRIES = 3
@@ -66,7 +71,7 @@ class Dialer:
         return self.socket
 
     async def run(self) -> None:
-        """Raises if a gateway rejects the worker's first hello."""
+        """Raises if a gateway rejects the worker's first hello, or has another protocol level."""
         logged, is_healthy = None, False
         self._settle_after(_RECONNECT_SECONDS)
         while True:
@@ -102,10 +107,11 @@ class Dialer:
             from websockets.exceptions import InvalidStatus
         except ImportError:
             return 426, "The package websockets 15 or later is not installed."
+        timeout = max(2, min(_OPEN_SECONDS, self._lease / 3))
         try:
             connection = await connect(
                 **self._gateway.websocket(self._path),
-                open_timeout=max(2, min(_OPEN_SECONDS, self._lease / 3)),
+                open_timeout=timeout,
                 close_timeout=_CLOSE_SECONDS,
                 compression=None,
                 ping_interval=None,
@@ -118,6 +124,8 @@ class Dialer:
             return None, repr(error)
         limit_unsent(connection.transport.get_extra_info("socket"))
         try:
+            if (problem := await _offer_level(connection, timeout)) is not None:
+                return None, problem
             return await self._serve(Socket(connection, self._lease, self._host.free))
         finally:
             with contextlib.suppress(Exception):
@@ -160,6 +168,36 @@ class Dialer:
             return self._is_settled.set()
         self._is_settled.clear()
         self._timer = asyncio.get_running_loop().call_later(seconds, self._is_settled.set)
+
+
+async def _offer_level(connection: "ClientConnection", timeout: float) -> str | None:
+    """Returns the problem unless the gateway has accepted the level. Raises ERR_INCOMPATIBLE.
+
+    The hello waits for the answer, so that a gateway of another level neither announces the worker nor sends it a job.
+    """
+    from websockets.exceptions import ConnectionClosed
+
+    try:
+        await connection.send(to_json([{"op": "level", "level": PROTOCOL_LEVEL, "release": RELEASE}]))
+        # Before Python 3.12, wait_for() can swallow a cancellation.
+        answer = asyncio.ensure_future(connection.recv())
+        try:
+            if not (await asyncio.wait([answer], timeout=timeout))[0]:
+                return "The gateway has not answered on the WebSocket."
+        finally:
+            answer.cancel()
+        item = json.loads(answer.result())[0]
+    except (ConnectionClosed, ValueError) as error:
+        return repr(error)
+    if item["kind"] == "level":
+        return None
+    refusal = error_of(item["problem"]["status"], item["problem"])
+    # A gateway without a level does not know the item.
+    if refusal.code == "ERR_MALFORMED":
+        raise gateway_without_level()
+    if refusal.code == INCOMPATIBLE:
+        raise refusal
+    return str(refusal)
 
 
 def _problem_in(status: int, body: Any) -> str:

@@ -13,6 +13,7 @@ import httpx
 from ._channel import is_outage
 from ._connections import Connections
 from ._http import error_in, segment
+from ._level import INCOMPATIBLE, gateway_without_level
 from ._logs import log
 
 Pulled = dict[str, Any]
@@ -36,7 +37,7 @@ class Pulls:
         self._problem: str | None = None
 
     async def pull(self) -> Pulled | None:
-        """Raises if the first gateway refuses the worker."""
+        """Raises if the first gateway refuses the worker, or if any gateway has another protocol level."""
         try:
             response, body = await self._post(self._url, _PULL)
             if response.status_code in (200, 204):
@@ -45,10 +46,12 @@ class Pulls:
                 self._problem = None
                 return pulled
             error = error_in(response)
-            if '"commands" is unknown' in error.message:
-                problem = "The gateway is older than 0.4.0. Upgrade it."
+            if error.code == INCOMPATIBLE:
+                raise error
+            if error.message.startswith('The query parameter "level" is unknown'):
+                raise gateway_without_level()
             # Later on, one gateway may refuse what the others accept, as during the rotation of a token.
-            elif self.has_served or (is_outage(response.status_code) and response.status_code != 404):
+            if self.has_served or (is_outage(response.status_code) and response.status_code != 404):
                 problem = str(error)
             else:
                 raise error

@@ -18,6 +18,7 @@ from ._dialer import Dialer
 from ._frames import start_frame
 from ._handlers import Handler
 from ._http import Gateway, query_of, segment, to_json
+from ._level import PROTOCOL_LEVEL, RELEASE
 from ._logs import FailureLog, announce, log
 from ._loop import Quiet
 from ._pulls import Pulls
@@ -253,7 +254,7 @@ def _pull_query(settings: Settings, handlers: dict[str, Handler]) -> str:
     streams = [name for name, handler in handlers.items() if handler.is_stream]
     times = {"lease": settings.lease / 1000, "max_duration": settings.max_duration and settings.max_duration / 1000}
     options = {"idempotent": settings.idempotent or None, "commands": True, "type": list(handlers), "stream": streams}
-    return query_of(times | options)
+    return query_of({"level": PROTOCOL_LEVEL, "release": RELEASE} | times | options)
 
 
 def _hello_of(settings: Settings, handlers: dict[str, Handler], memberships: Sequence[Membership]) -> Item:

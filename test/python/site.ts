@@ -1,4 +1,4 @@
-/** A voter in the test's process, with gateways and Python programs of any release in processes of their own. */
+/** A voter in the test's process, with gateways and Python programs in processes of their own. */
 
 import assert from 'node:assert/strict'
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
@@ -68,16 +68,18 @@ export interface PythonOptions {
   env?: NodeJS.ProcessEnv
 }
 
-/** Each `root` is that of a release, or by default the working tree. */
 export class Site implements AsyncDisposable {
   readonly #started = new AsyncDisposableStack()
   readonly #workers: Program[] = []
+  #root!: string
   #folder!: string
   #front!: Agent
   node!: Node
 
+  /** `root` is that of the release which all its nodes run. */
   static async start(root = ROOT): Promise<Site> {
     const site = new Site()
+    site.#root = root
     site.#folder = site.#started.use(await temporaryFolder()).path
     const create = root === ROOT ? createNode : (await importRelease(root)).createNode
     const voter = { dataDir: join(site.#folder, 'voter'), controlPlane: { expect: 1 } }
@@ -86,9 +88,9 @@ export class Site implements AsyncDisposable {
     return site
   }
 
-  async gateway(root = ROOT): Promise<Gateway> {
+  async gateway(): Promise<Gateway> {
     const address = `127.0.0.1:${await freePort()}`
-    const cli = bundled(pathToFileURL(join(root, 'src/cli/main.ts'))).pathname
+    const cli = bundled(pathToFileURL(join(this.#root, 'src/cli/main.ts'))).pathname
     const places = ['--listen', '127.0.0.1:0', '--bootstrap', String(this.node.multiaddrs[0]), '--http', address]
     const gateway = this.#run(process.execPath, [cli, 'start', '--no-data', '--name', address, ...places], {})
     const url = `http://${address}`

@@ -3,6 +3,7 @@ import { on, once } from 'node:events'
 import { request as httpRequest } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { WebSocket } from 'ws'
+import { incompatible, PROTOCOL_LEVEL } from '../../../protocols/level.ts'
 import { toOAuthName } from '../../../src/base/core/oauth-name.ts'
 import { plainNode } from '../../kit/plain-http.ts'
 import { AUDIENCE, MockIssuer } from './mock-issuer.ts'
@@ -65,6 +66,28 @@ describe("a worker's channel", () => {
     const reply = gateway.post('/agents/worker/requests/ask', 1, headers)
     await worker.run((await worker.next()).job, 2)
     assert.equal((await reply).body, 2)
+  })
+
+  it('is refused like a pull if the worker has another protocol level', async () => {
+    await using gateway = await plainNode()
+    const next = { level: PROTOCOL_LEVEL + 1, release: '9.0.0' }
+    const refusal = {
+      code: 'ERR_INCOMPATIBLE',
+      detail: incompatible('The Python worker', next, 'this gateway').message
+    }
+    using worker = await connect(gateway.url)
+    worker.send({ op: 'level', ...next })
+    assert.partialDeepStrictEqual(await worker.next(), { kind: 'error', problem: refusal })
+    const pulled = await gateway.post(`/agents/worker/jobs?unknown=1&level=${next.level}&release=9.0.0`)
+    assert.partialDeepStrictEqual(pulled, { status: 400, body: refusal })
+    assert.deepEqual(gateway.node.agents('worker'), [])
+  })
+
+  it('needs no level from other workers that use the libraries of the Python package', async () => {
+    await using gateway = await plainNode()
+    using _worker = await serve(gateway.url, {}, { 'user-agent': 'Python/3.12 websockets/15.0' })
+    const headers = { 'user-agent': 'python-httpx/0.28.1', prefer: 'wait=0' }
+    assert.equal((await gateway.post('/agents/other/jobs?lease=1000&commands=true&type=a', null, headers)).status, 204)
   })
 
   it('leaves requests with another Upgrade header alone', async () => {

@@ -10,6 +10,8 @@ import {
   type WorkerItem
 } from '../../../../protocols/http2/channel.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
+import { checkWorkerLevel } from '../../../../protocols/http2/worker-level.ts'
+import type { Version } from '../../../../protocols/level.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Assignment, Liveness } from './assignment.ts'
 import { CarriedAttempts, type CarriedAttemptsHost } from './carried-attempts.ts'
@@ -40,6 +42,8 @@ export interface MessageSocket extends ItemSink {
 export interface WorkerSocketHost {
   readonly clock: Clock
   readonly limit: DecodeLimit
+  /** Throws `ERR_INCOMPATIBLE` if a worker that has sent no level needs one. */
+  checkWithoutLevel(hello: Hello): void
   /** The pool of this worker alone. Throws unless the caller may host the agent here. */
   poolOf(hello: Hello, socket: WorkerSocket): WorkerPool
   /** The pool that an earlier connection of this worker has left here. */
@@ -67,6 +71,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
   /** In monotonic ms. */
   #heardAt: number
   readonly #openedAt: number
+  #hasLevel = false
   #isSilent = false
   #isLeaving = false
   #isClosed = false
@@ -153,7 +158,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
   }
 
   #take(item: WorkerItem, bytes: number): void {
-    if ((item.op === 'hello') !== (this.#hello === undefined))
+    if ((item.op === 'hello' || item.op === 'level') !== (this.#hello === undefined))
       throw new MeshError('ERR_USAGE', 'A channel begins with "hello", and has only one.')
     if (item.op === 'commands') this.#attempts.commands(item.job, item.request, bytes)
     else if (item.op === 'pull') this.#wantedJobs = item.until
@@ -161,11 +166,19 @@ export class WorkerSocket implements CarriedAttemptsHost {
     else if (item.op === 'attach') this.#attempts.attach(item.job, item.id)
     else if (item.op === 'detach') this.#attempts.detach(item.job)
     else if (item.op === 'leave') this.#leave()
+    else if (item.op === 'level') this.#acceptLevel(item)
     else this.#greet(item)
+  }
+
+  #acceptLevel(version: Version): void {
+    checkWorkerLevel(version)
+    this.#hasLevel = true
+    this.send('{"kind":"level"}')
   }
 
   /** A worker that reconnects while it drains says so in its first message, and must not be announced again. */
   #greet(hello: Hello): void {
+    if (!this.#hasLevel) this.#host.checkWithoutLevel(hello)
     this.#hello = hello
     this.#timer.cancel()
     this.#timer = this.#host.clock.after(pingIntervalOf(hello.lease), this.#tick)
