@@ -101,7 +101,7 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT_MS): P
     await node.ready({ peers: 1, timeout, signal: cli.signal })
   } catch (cause) {
     await node.stop({ drain: false })
-    if (cli.signal.aborted) throw cause
+    if (cli.signal.aborted || (cause as MeshError).code === 'ERR_INCOMPATIBLE') throw cause
     const attempts = (cause as MeshError).details?.attempts
     const advice = Array.isArray(attempts) ? attempts.join(' ') : 'Run phoenix doctor --bootstrap … to find the cause.'
     const message = `No peer answered within ${timeout} ms at ${bootstrap.join(', ')}. ${advice}`

@@ -194,7 +194,7 @@ export class MeshNode implements Node {
       const waiting = new AbortController()
       const removal = this.#services.enrolment?.removal
       const joined = abortable(
-        this.#services.membership.joined(peers, { signal: waiting.signal }),
+        this.#services.membership.joinedOrRefused(peers, { signal: waiting.signal }),
         removal,
         () => removal!.reason
       )

@@ -104,9 +104,13 @@ export const bootstrap: Check = async (config, signal, enrolment) => {
     return [failure('bootstrap', `no node can start to dial it (${reasonOf(created)})`, 'correct that option')]
   await using node = created
   const refusals = new Map<string, string>()
+  const otherLevels = new Map<string, string>()
   void (async () => {
-    for await (const event of node.events())
+    for await (const event of node.events()) {
       if (event.kind === 'admission-refused') refusals.set(event.peer, event.message)
+      if (event.kind === 'refused' && 'code' in event && event.code === 'ERR_INCOMPATIBLE')
+        otherLevels.set(event.peer, event.message)
+    }
   })()
   const dial = async (address: string): Promise<Finding> => {
     const isWebSocket = targetOf(multiaddr(address)) !== undefined
@@ -115,6 +119,8 @@ export const bootstrap: Check = async (config, signal, enrolment) => {
       const connection = await node.libp2p.dial(multiaddr(address), { signal: bound })
       // A peer that checks certificates answers no ping before it has admitted this node.
       await (node.libp2p.services['ping'] as Ping).ping(connection.remotePeer, { signal: bound }).catch(() => {})
+      const otherLevel = otherLevels.get(connection.remotePeer.toString())
+      if (otherLevel !== undefined) return failure('bootstrap', `${address}: ${otherLevel}`, 'see docs/upgrading.md')
       const refusal = refusals.get(connection.remotePeer.toString())
       // A mesh with tickets refuses the temporary node, which is not this host.
       if (refusal !== undefined && enrolment === undefined)

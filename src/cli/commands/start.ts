@@ -102,9 +102,10 @@ async function run(
   })
   await Promise.race([node.start(), interrupted])
   if (node.state === 'starting') return
+  const refused = incompatibility(node)
   // A coordinated agent may wait for the control plane indefinitely.
   const registered = agents === undefined ? NO_AGENTS : registerAgents(node, agents)
-  const { names, running } = await Promise.race([registered, interrupted.then(() => NO_AGENTS)])
+  const { names, running } = await Promise.race([registered, interrupted.then(() => NO_AGENTS), refused])
   const displaced = displacement(node)
   await Promise.race([
     running,
@@ -115,7 +116,7 @@ async function run(
   control?.answer(node)
   announce(output, node, names)
   const finished = announceLateAgents(output, node, running)
-  const error = await Promise.race([interrupted, finished.then(() => interrupted), displaced])
+  const error = await Promise.race([interrupted, finished.then(() => interrupted), displaced, refused])
   if (error !== undefined) throw error
   output.note(`stopping: running handlers have up to ${drainTimeout / 1_000} s; a second signal stops at once`)
   await node.stop({ drain: true, timeout: drainTimeout })
@@ -129,6 +130,13 @@ async function displacement(node: Node): Promise<MeshError | undefined> {
       error = new MeshError('ERR_IDENTITY', event.message)
   }
   return error
+}
+
+/** Rejects if the node cannot join because its mesh has another protocol level, and otherwise never settles. */
+function incompatibility(node: Node): Promise<never> {
+  return new Promise((_, reject) => {
+    node.ready().catch((error: MeshError) => error.code === 'ERR_INCOMPATIBLE' && reject(error))
+  })
 }
 
 const NO_AGENTS: ModuleAgents = { names: [], running: Promise.resolve() }
