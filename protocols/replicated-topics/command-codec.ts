@@ -7,7 +7,7 @@ import { COMMAND, type Command } from './messages.ts'
 
 /** `size` is an estimate of the result's length. */
 export function encodeCommand(command: Command, size = 256): Uint8Array {
-  const out = new ByteWriter(size).number(versionOf(command))
+  const out = new ByteWriter(size).number(COMMAND_VERSION)
   COMMAND.write(out, command)
   return out.view()
 }
@@ -22,7 +22,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command
 }
 
-/** The lowest version that has all of the command's sections. */
+/** The lowest version that has all of the command's sections. Releases up to 0.5.0 wrote that version. */
 function versionOf({ sections }: Command): number {
   return sections.some(({ kind }) => kind === 'evict' || kind === 'forget') ? COMMAND_VERSION : 1
 }

@@ -47,12 +47,18 @@ class Model {
   #time = 0
   #run = 1
   readonly #serials = [0, 0]
-  readonly #retention: TopicRetention
+  #retention: TopicRetention
 
   constructor(seed: number) {
     this.chance = new SeededRandom(`table/${seed}`)
     this.#retention = this.chance.pick([FOREVER, { ...FOREVER, age: 30 }, { ...FOREVER, bytes: 12_000 }])
     this.table.log.onReleased = (page) => this.released.push(page)
+  }
+
+  /** A new table has version 1, which evicts for size by itself and takes no snapshots. */
+  upgrade(): void {
+    this.#retention = { ...this.#retention, bytes: FOREVER.bytes }
+    this.step([{ kind: 'forget', fingerprints: [] }])
   }
 
   /** Applies some batches, including repeated and overtaken ones, with a clock that may be behind. */
@@ -195,6 +201,7 @@ describe('the consumers of replicated publications', () => {
   it("keep only the entries of a subscription's current holder", () => {
     forEachStep((model) => {
       const { chance } = model
+      model.upgrade()
       let holder: string | undefined
       let entries: Map<string, Uint8Array> | undefined
       const next = (): Section => {
@@ -232,6 +239,7 @@ describe('the consumers of replicated publications', () => {
       const pattern = chance.pick(PATTERNS)
       const finished = new Set<number>()
       let read = 0
+      model.upgrade()
       model.step([{ ...attach, pattern, queue: 'q', member: 'p 1' }])
       const consumer = table.consumers.get('c')!
       const counter = new UnreadCounter(table)

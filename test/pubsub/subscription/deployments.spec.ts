@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict'
-import { mock } from 'node:test'
-import { Proposer } from '../../../src/consensus/paged/proposer.ts'
 import type { Receiver, SubscribeHandlerOptions } from '../../../src/index.ts'
 import { NAMED, REPLICATED, range, sorted, topicsMesh } from '../replicated/kit.ts'
 
@@ -89,7 +87,7 @@ describe('the successor of a subscription', () => {
     })
   }
 
-  it('gets a replayed letter only once every voter reads version 2', async () => {
+  it('gets the letter of its predecessor that was replayed while it was closed', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const agent = await kit.mesh.nodes[2]!.agent('reader')
     const first = agent.subscribe('orders.>', (_, ctx) => ctx.term(), NAMED)
@@ -97,12 +95,7 @@ describe('the successor of a subscription', () => {
     await kit.publish([7])
     await kit.until(() => kit.kinds('dead-letter').length > 0)
     await first.close()
-    const replay = () => kit.mesh.nodes[2]!.deadLetters.replay(kit.kinds('dead-letter')[0]!.id)
-    const older = mock.getter(Proposer.prototype, 'version', () => 1)
-    await assert
-      .rejects(replay(), { code: 'ERR_UNSUPPORTED', message: /every voter/ })
-      .finally(() => older.mock.restore())
-    await replay()
+    await kit.mesh.nodes[2]!.deadLetters.replay(kit.kinds('dead-letter')[0]!.id)
     const second = await start(kit, 2, NAMED, () => false)
     await kit.until(() => second.includes(7))
   })

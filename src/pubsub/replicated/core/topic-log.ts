@@ -76,7 +76,7 @@ export function selectorOf(pattern: string, queue?: string, since = 0): Selector
  * Invariant: the sequence numbers and times of the batches never decrease. In version 1, nor do their pages.
  */
 export class TopicLog {
-  /** The highest version of the commands that it has applied. */
+  /** The rules that it applies. Version 1 lasts until the first `evict` or `forget` section, and serves old logs. */
   version = 1
   head = 0
   /** The charged size of the batches. */
@@ -268,12 +268,6 @@ export class TopicLog {
     const at = this.#search((batch) => batch.time >= time)
     const older = at > this.#start ? this.#batches[at - 1] : undefined
     return time > this.evictedAt ? this.before(time) : older ? older.first + older.count - 1 : 0
-  }
-
-  /** The time of the oldest batch among the last `bytes` on disk, or else of the newest. The log must not be empty. */
-  timeKeeping(bytes: number): number {
-    const batches = this.#batches
-    return (batches[this.#search(({ offset }) => this.addedBytes - offset <= bytes)] ?? batches.at(-1)!).time
   }
 
   /** Binary search for the first batch that passes. */

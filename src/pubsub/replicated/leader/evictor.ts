@@ -1,8 +1,7 @@
-/** Chooses the publications that are evicted for size. It needs version 2 of the commands. */
+/** Chooses the publications that are evicted for size. */
 
 import { EMPTY } from '../../../../protocols/paged-groups/fields.ts'
 import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
-import { MAX_FINGERPRINTS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { Command, EvictSection, TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Proposer } from '../../../consensus/paged/proposer.ts'
 import { fairCuts, sumOf } from '../../core/fair-cuts.ts'
@@ -13,8 +12,8 @@ import type { Term } from './types.ts'
 const SLACK = 1 / 32
 /** Read publications keep this share, because subscriptions without a position may still be fetching them. */
 const MIN_READ = 1 / 32
-/** The group moves to version 2 when a budget is this full. A voter that is away later cannot prevent it then. */
-const UPGRADE_AT = 3 / 4
+/** A leader weighs the inherited batches once the log has this share of its retention. */
+const WEIGH_AT = 3 / 4
 /** The rewritten bytes that are uncommitted at a time. */
 const MAX_MOVING = 2 ** 20
 /** Intake waits while the log exceeds its retention by this much. */
@@ -31,11 +30,11 @@ type Plan = Map<StoredBatch, TopicSpan[]>
  */
 export class Evictor {
   readonly #term: Term
-  readonly #proposer: Pick<Proposer<unknown>, 'version' | 'disks'>
+  readonly #proposer: Pick<Proposer<unknown>, 'disks'>
   #isRunning = false
   #hasWeighed = false
 
-  constructor(term: Term, proposer: Pick<Proposer<unknown>, 'version' | 'disks'>) {
+  constructor(term: Term, proposer: Pick<Proposer<unknown>, 'disks'>) {
     this.#term = term
     this.#proposer = proposer
   }
@@ -46,24 +45,15 @@ export class Evictor {
 
   /** Starts a pass if one is due. A failed commit ends the leadership. */
   check(): void {
-    if (this.#isRunning || this.#proposer.version < 2) return
-    const { state, limits, commit } = this.#term
-    const { bytes, fingerprints, version } = state.table.log
-    const isNear = Math.max(bytes / limits.retention.bytes, fingerprints.size / MAX_FINGERPRINTS) > UPGRADE_AT
+    if (this.#isRunning) return
+    const { state, limits } = this.#term
+    const isNear = state.table.log.bytes > WEIGH_AT * limits.retention.bytes
     const { disks } = this.#proposer
     const weighs = !this.#hasWeighed && (isNear || disks.warning !== undefined || disks.kept(state) !== undefined)
     const plan = weighs ? undefined : this.#plan()
-    const upgrades = version === 1 && (isNear || plan !== undefined)
-    if (plan === undefined && !weighs && !upgrades) return
+    if (plan === undefined && !weighs) return
     this.#isRunning = true
-    const run = async (): Promise<void> => {
-      if (upgrades) await commit({ kind: 'forget', fingerprints: [] })
-      if (weighs) await this.#weigh()
-      if (plan !== undefined) await this.#evict(plan)
-    }
-    void run()
-      .catch(() => {})
-      .then(() => (this.#isRunning = false))
+    void (plan === undefined ? this.#weigh() : this.#evict(plan)).catch(() => {}).then(() => (this.#isRunning = false))
   }
 
   /** Reads the batches with several topics that were stored before this node led. */

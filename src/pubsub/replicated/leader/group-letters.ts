@@ -38,7 +38,7 @@ const HOLDER = { consumer: LETTERS, member: 'leader' } as const
 const ATTACH = { ...HOLDER, kind: 'attach', name: '', pattern: '', queue: '', durable: true, after: undefined } as const
 
 /**
- * The letters are the entries of one consumer, which voters of every release store without reading them.
+ * The letters are the entries of one consumer, which the table stores without reading them.
  *
  * Invariant: a publication becomes a letter, and a letter a publication, in one command.
  */
@@ -177,11 +177,6 @@ export class GroupLetters {
   ): Promise<SettleReply['refusal']> {
     const { agent, subscription, peer: publisher, number: session, topic = '', owners = [] } = head
     const { state, clock } = this.#term
-    // A leader of 0.2.0 would let the subscription pass over the publication.
-    if (subscription !== undefined && state.usableVersion() < 2) {
-      const problem = `A dead letter of the subscription "${subscription}" cannot be replayed while a voter may run 0.2.0.`
-      throw new MeshError('ERR_UNSUPPORTED', `${problem} Upgrade and start every voter, then replay again.`)
-    }
     const isForeign = ({ state, names }: Ownership): boolean =>
       state === 'owned' && owners.length > 0 && !names.some((name) => owners.includes(name))
     const isNamed = (one: Consumer): boolean =>

@@ -101,7 +101,7 @@ export class Intake {
     return light.length > 0 && refusal(bytes, () => 0) === undefined ? light : []
   }
 
-  /** Beyond the limit, the agents with the most ids lose their oldest. In version 1 the table drops the oldest of all. */
+  /** Beyond the limit, the agents with the most ids lose their oldest. */
   #forgotten(): Section[] {
     const [authors, { log }] = [this.#authors, this.#term.state.table]
     const hasExpired = (fingerprint: string): boolean =>
@@ -110,7 +110,7 @@ export class Intake {
       if (!hasExpired(oldest)) break
       authors.delete(oldest)
     }
-    if (authors.size < FORGET_AT || log.version === 1) return []
+    if (authors.size < FORGET_AT) return []
     const counts = new Map<string, number>()
     for (const [fingerprint, author] of authors) {
       if (hasExpired(fingerprint)) authors.delete(fingerprint)

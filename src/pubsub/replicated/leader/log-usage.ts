@@ -23,7 +23,7 @@ const SPANS_PER_MS = 20
 export class LogUsage {
   /** The bytes of each span, for batches with several. The index has only the size of a whole batch. */
   readonly weights = new WeakMap<readonly TopicSpan[], number[]>()
-  /** Invariant: no position in `#seen` needs a publication up to `#read`, so `tail` passes each batch only once. */
+  /** Invariant: no position in `#seen` needs a publication up to `#read`, so `#tail` passes each batch only once. */
   readonly #seen = new WeakMap<Consumer, number>()
   #read = 0
   /** The unread disk space of each key at the last census, and the log's counters at that time. */
@@ -34,7 +34,7 @@ export class LogUsage {
   #debt = 0
 
   /** The disk space of the log from the oldest batch that a position has yet to read. */
-  tail({ log, consumers }: TopicTable): number {
+  #tail({ log, consumers }: TopicTable): number {
     const readers = Array.from(consumers.values(), (consumer) => {
       const after = positionOf(consumer)
       if (after < (this.#seen.get(consumer) ?? Infinity)) this.#read = Math.min(this.#read, after)
@@ -52,7 +52,7 @@ export class LogUsage {
   unread(table: TopicTable): number {
     const { addedBytes, time } = table.log
     const { revision } = table
-    const [tail, last] = [this.tail(table), this.#counted]
+    const [tail, last] = [this.#tail(table), this.#counted]
     const isPaid = (this.#debt -= SPANS_PER_CALL) <= SPANS_PER_MS * (time - last.time)
     if (isPaid || revision !== last.revision || Math.abs(addedBytes - last.addedBytes) > table.log.diskBytes / 64) {
       this.#debt = 0

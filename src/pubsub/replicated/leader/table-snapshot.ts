@@ -15,27 +15,21 @@ import { readOrFail, type TableSnapshot } from '../../../consensus/paged/paged-s
 import type { Loss, TopicLog } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
 
-/**
- * Layout, in varints: version, fragments, the log's counters, its maps, its batches and the consumers. Version 2 adds
- * what describes the holes.
- */
+/** Layout, in varints: version, fragments, the log's counters, its maps, its batches, its holes and the consumers. */
 export function encodeTable({ table, fragments }: TableSnapshot<TopicTable>): Uint8Array {
   const { log } = table
-  const out = new ByteWriter(65_536).number(log.version)
+  const out = new ByteWriter(65_536).number(COMMAND_VERSION)
   writeList(out, fragments, (fragment) => out.bytes(fragment))
   for (const value of [log.first - 1, log.time, log.run, log.evictedAt, log.evictedFloor]) out.number(value)
-  for (const losses of log.version === 1 ? [log.evicted] : [log.evicted, log.floors])
-    writeList(out, losses, ([key, { last, at }]) => {
-      out.text(key).number(last)
-      if (log.version > 1) out.number(at)
-    })
+  for (const losses of [log.evicted, log.floors])
+    writeList(out, losses, ([key, { last, at }]) => out.text(key).number(last).number(at))
   writeList(out, log.producers, ([key, { serial, first }]) => out.text(key).number(serial).number(first))
   writeList(out, log.fingerprints, ([key, { sequence, time }]) =>
     writeFingerprint(out, key).number(sequence).number(time)
   )
   writeList(out, log.runs, ([run, end]) => out.number(run).number(end))
   writeBatches(out, log)
-  if (log.version > 1) out.number(log.head).number(log.evictedTo).number(log.evictions)
+  out.number(log.head).number(log.evictedTo).number(log.evictions)
   writeList(out, [...table.consumers.values(), ...(table.letters ? [table.letters] : [])], (consumer) => {
     out.text(consumer.key).text(consumer.name).text(consumer.pattern).text(consumer.queue)
     out.number(Number(consumer.durable)).number(consumer.start).number(consumer.read)
@@ -52,14 +46,14 @@ export function encodeTable({ table, fragments }: TableSnapshot<TopicTable>): Ui
 }
 
 /**
- * Times are differences, and so are pages in version 1. Version 2 has the size of the hole before each batch, and its
- * count. A topic is its position among the topics so far, and then its name if it is new.
+ * Times are differences. A batch ends with the size of the hole before it, and its count. A topic is its position among
+ * the topics so far, and then its name if it is new.
  */
 function writeBatches(out: ByteWriter, log: TopicLog): void {
   const topics = new Map<string, number>()
-  let previous = { page: 0, time: 0, first: log.first, count: 0 }
+  let previous = { time: 0, first: log.first, count: 0 }
   writeList(out, log.batchesAfter(0), (batch) => {
-    out.number(batch.page - (log.version === 1 ? previous.page : 0)).number(batch.time - previous.time)
+    out.number(batch.page).number(batch.time - previous.time)
     out.number(batch.item).number(batch.size)
     writeList(out, batch.spans, ({ key, last, count }) => {
       const known = topics.get(key)
@@ -67,7 +61,7 @@ function writeBatches(out: ByteWriter, log: TopicLog): void {
       else out.number(known)
       out.number(last).number(count)
     })
-    if (log.version > 1) out.number(batch.first - previous.first - previous.count).number(batch.count)
+    out.number(batch.first - previous.first - previous.count).number(batch.count)
     previous = batch
   })
 }
@@ -77,6 +71,7 @@ export function decodeTable(bytes: Uint8Array): TableSnapshot<TopicTable> {
   return readOrFail(() => readTable(new ByteReader(bytes)), 'The snapshot of the replicated topics')
 }
 
+/** Version 1 has no holes, no floors and no counts of evictions, and its pages are differences. */
 function readTable(input: ByteReader): TableSnapshot<TopicTable> {
   const table = new TopicTable()
   const { log } = table

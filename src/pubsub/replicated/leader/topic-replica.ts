@@ -34,6 +34,8 @@ const MIN_QUEUE_BYTES = 4 * 2 ** 20
 const MAX_QUEUE_BYTES = 256 * 2 ** 20
 /** A queue group may take half of it, which is 131,072 held publications. */
 const HOLD_BYTES = 32 * 2 ** 20
+/** Moves a table to version 2. It is part of a leader's first command, so all replicas change their rules at one index. */
+const UPGRADE: Section = { kind: 'forget', fingerprints: [] }
 
 export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, Leadership> {
   constructor(components: LeaderComponents, member: PagedReplicaComponents) {
@@ -61,21 +63,6 @@ class TopicProposer extends Proposer<readonly Section[]> {
     this.#run = run
     this.#retention = retention
     this.#state = state
-    state.usableVersion = () => this.version
-  }
-
-  /**
-   * In version 2 the `Evictor` enforces the size. In version 1 this is the configured retention, or less if the voters'
-   * disks need the room. A lower size would evict unread publications once the commands in flight are applied, so this
-   * lowers the age.
-   */
-  retentionAt(time: number): TopicRetention {
-    const state = this.#state
-    if (this.version > 1) return { ...this.#retention, bytes: Number.MAX_SAFE_INTEGER }
-    const kept = this.logTime && this.disks.kept(state)
-    if (kept === undefined) return this.#retention
-    const age = time - state.table.log.timeKeeping(state.pinnedBytes + kept) + 1
-    return { ...this.#retention, age: Math.min(this.#retention.age, age) }
   }
 
   commit(sections: readonly Section[]): Promise<unknown> {
@@ -86,7 +73,8 @@ class TopicProposer extends Proposer<readonly Section[]> {
 
   protected encode(now: number, sections: readonly (readonly Section[])[], size: number): Uint8Array {
     const time = this.logTime?.() ?? now
-    return encodeCommand({ time, run: this.#run, retention: this.retentionAt(time), sections: sections.flat() }, size)
+    const all = this.#state.isUpgraded ? sections.flat() : [UPGRADE, ...sections.flat()]
+    return encodeCommand({ time, run: this.#run, retention: this.#retention, sections: all }, size)
   }
 }
 
@@ -221,14 +209,11 @@ class Leadership implements Leader<Call> {
 
   /** Replicas never read their clocks, so a command must tell them that a publication is old enough. */
   #tick(): void {
-    const { clock, state, logTime } = this.#term
+    const { clock, state, logTime, limits } = this.#term
     const time = logTime()
     this.consumers.tick()
     this.#evictor.check()
-    if (
-      time - state.table.log.oldestTime >= this.#proposer.retentionAt(time).age &&
-      clock.monotonic() >= this.#evictAt
-    ) {
+    if (time - state.table.log.oldestTime >= limits.retention.age && clock.monotonic() >= this.#evictAt) {
       this.#evictAt = clock.monotonic() + EVICTION_MS
       this.#proposer.tick().catch(() => {})
     }

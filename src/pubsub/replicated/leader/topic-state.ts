@@ -15,6 +15,7 @@ import type {
 } from '../../../../protocols/replicated-topics/messages.ts'
 import type { PageFormat } from '../../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
+import type { ApplyContext, Outcome } from '../../../consensus/replica/types.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
@@ -48,12 +49,11 @@ export class TopicState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new TopicTable()
   usage: LogUsage = new LogUsage()
-  /** The highest version that a command may have. A leader replaces it. */
-  usableVersion = (): number => COMMAND_VERSION
 
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
     this.table.log.onReleased = this.#release
+    this.#deferSnapshots()
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
@@ -62,13 +62,40 @@ export class TopicState extends PagedState<Command> {
     return this.table.log.diskBytes
   }
 
-  /** Version 1 evicts only the oldest, so an unread publication pins all later ones. */
   get pinnedBytes(): number {
-    return this.usableVersion() > 1 ? this.usage.unread(this.table) : this.usage.tail(this.table)
+    return this.usage.unread(this.table)
   }
 
   get version(): number {
     return this.table.log.version
+  }
+
+  get isUpgraded(): boolean {
+    return this.table.log.version === COMMAND_VERSION
+  }
+
+  /**
+   * A snapshot restores a table with the newest rules, under which the rest of an old log would evict other
+   * publications. A table of version 1 therefore takes no snapshot until the next leader's first command upgrades it.
+   */
+  #deferSnapshots(): void {
+    if (!this.isUpgraded) this.boundary = 0
+  }
+
+  override apply(data: Uint8Array, context: ApplyContext): Outcome {
+    const outcome = super.apply(data, context)
+    this.#deferSnapshots()
+    return outcome
+  }
+
+  override restore(bytes: Uint8Array): void {
+    super.restore(bytes)
+    this.#deferSnapshots()
+  }
+
+  /** A recovery replaces the whole log by a snapshot, so no old command can follow. */
+  recover(): void {
+    this.table.log.version = COMMAND_VERSION
   }
 
   protected execute(command: Command, index: number): Uint8Array {
