@@ -61,13 +61,11 @@ export const ENTRY = f.map({
   life: f.count,
   /** Fingerprint of the participants at the node's first pledge. */
   among: f.optional(f.count),
-  /** The quota that the node was given. Only a legacy node omits it. */
-  declared: f.optional(f.map(QUOTA)),
   /** The fraction of the limit that the node keeps unused for failed participants. */
   reserved: f.optional(f.number(0, MAX_RESERVED)),
   /** The largest request that the node can grant as the owner, if that is less than its declared quota allows. */
   reach: f.optional(f.integer(1))
 })
 
-/** The membership entry for a shared limit. Legacy nodes compare its top-level quota with their own. */
+/** The membership entry for a shared limit, with the quota that the node declares. */
 export type RateEntry = f.Infer<typeof ENTRY>

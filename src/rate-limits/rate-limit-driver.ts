@@ -9,7 +9,7 @@ import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
 import type { FirstJoin, Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
-import { isSameQuota, legacyQuota } from './core/quotas.ts'
+import { isSameQuota } from './core/quotas.ts'
 import { RateLimiter } from './rate-limiter.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
@@ -128,11 +128,8 @@ export class RateLimitDriver implements LinkHandler {
       this.#sync(limit, new Map([[peer, this.#admits(peer, limit.definition.id) ? readRateEntry(value) : undefined]]))
     } else if (event.kind === 'member-down') {
       const { peer } = event.member.record
-      for (const limit of this.#limits.values()) {
-        if (!limit.definition.distributed) continue
-        limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
-        this.#sync(limit, new Map())
-      }
+      for (const limit of this.#limits.values())
+        if (limit.definition.distributed) limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
     }
   }
 
@@ -146,16 +143,11 @@ export class RateLimitDriver implements LinkHandler {
     return !authority.policy.covers('limit') || authority.checkHost('limit', peer, id) === undefined
   }
 
-  /** Matches this node's entry to the legacy nodes, and passes the `changed` entries, by peer, to the limit. */
-  #sync(limit: RateLimiter, changed: Entries): void {
-    const all: Entries = new Map([...this.#entries(limit.definition.id), ...changed])
-    const shown = legacyQuota([...all.values()]) ?? limit.definition
-    for (const [peer, entry] of limit.showLegacy(shown) ? all : changed) {
-      const legacy = entry?.declared === undefined
-      // A legacy node with another quota does not count this node either.
-      if (entry === undefined || (legacy && !isSameQuota(entry, shown)))
-        limit.handle({ kind: 'gone', peer, left: true })
-      else limit.handle({ kind: 'sharer', peer, ...entry, quota: entry.declared ?? entry, legacy })
+  /** Passes the entries, by peer, to the limit. */
+  #sync(limit: RateLimiter, entries: Entries): void {
+    for (const [peer, entry] of entries) {
+      if (entry === undefined) limit.handle({ kind: 'gone', peer, left: true })
+      else limit.handle({ kind: 'sharer', peer, ...entry, quota: entry })
     }
   }
 

@@ -2,13 +2,12 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { PROMISE } from '../../protocols/rate-limits/constants.ts'
-import type { Quota, RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
+import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
 import { aborted } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
-import { isSameQuota } from './core/quotas.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimiterComponents {
@@ -63,7 +62,7 @@ export class RateLimiter {
     // The creation time distinguishes this run from earlier ones without stored state.
     const life = Math.floor(clock.now())
     const declared = { capacity, refillRate, burst }
-    this.#entry = { ...declared, life, declared }
+    this.#entry = { ...declared, life }
     this.#machine = new LeaseBucket({ self, life, id, definition: declared, shared, ...bounds }, clock.monotonic())
     this.#wakeup = new Wakeup(
       clock,
@@ -99,14 +98,6 @@ export class RateLimiter {
     this.#early = undefined
     for (const ask of early) ask()
     this.#ready.resolve()
-  }
-
-  /** Sets the quota that legacy nodes see in this node's entry. Returns true if it changed. */
-  showLegacy({ capacity, refillRate, burst }: Quota): boolean {
-    const quota = { capacity, refillRate, burst }
-    if (isSameQuota(quota, this.#entry)) return false
-    this.#announce(quota).catch(() => {})
-    return true
   }
 
   #announce(changes?: Partial<RateEntry>): Promise<void> {

@@ -62,7 +62,6 @@ export const structures: readonly Target[] = [
     burst: 20,
     life: 1,
     among: 7,
-    declared: { capacity: 5, refillRate: 1, burst: 0 },
     reserved: 0.25,
     reach: 3
   }),

@@ -26,8 +26,6 @@ export interface Participation {
   among?: number | undefined
   /** The quota that it declares. Default: this node's. */
   quota?: Quota | undefined
-  /** It runs a release that announces neither `reserved` nor `reach`. */
-  legacy?: boolean | undefined
   reserved?: number | undefined
   reach?: number | undefined
 }

@@ -83,8 +83,7 @@ export class LimitParticipants {
 
   /** The largest request that the owner can grant, if the owner is another node. */
   get reach(): number {
-    const owner = this.#live.get(this.#owner)!
-    const reach = owner.legacy ? Math.max(1, this.#legacyReach(owner)) : owner.reach
+    const { reach } = this.#live.get(this.#owner)!
     return Math.min(sizeOf(this.#quota), reach ?? Number.POSITIVE_INFINITY)
   }
 
@@ -166,14 +165,6 @@ export class LimitParticipants {
         this.#owner = peer
       }
     }
-    // A legacy owner grants nothing from a share of less than one token, so this node keeps its own share instead.
-    const owner = this.#live.get(this.#owner)!
-    if (owner.legacy && this.#reserved > 0 && this.#legacyReach(owner) === 0) this.#owner = this.#options.self
-  }
-
-  /** Estimates the bucket size of a legacy owner, which does not announce it and counts every departed node. */
-  #legacyReach({ quota }: Sharer): number {
-    return Math.floor((sizeOf(quota) * this.#live.size) / (this.#live.size + this.#lost.size))
   }
 }
 

@@ -1,6 +1,6 @@
 /** Compares the quotas that nodes declare for one rate limit. */
 
-import type { Quota, RateEntry } from '../../../protocols/rate-limits/messages.ts'
+import type { Quota } from '../../../protocols/rate-limits/messages.ts'
 
 /** The most tokens that a bucket holds. */
 export function sizeOf({ capacity, burst }: Quota): number {
@@ -16,14 +16,4 @@ export function lowerQuota(a: Quota, b: Quota): Quota {
   const capacity = Math.min(a.capacity, b.capacity)
   const burst = Math.min(sizeOf(a), sizeOf(b)) - capacity
   return { capacity, refillRate: Math.min(a.refillRate, b.refillRate), burst }
-}
-
-/**
- * The quota that a node must repeat in its entry to share the limit with legacy nodes, which ignore peers with other
- * values. If legacy nodes disagree, every node picks the same one. Undefined if there is no legacy node.
- */
-export function legacyQuota(entries: readonly (RateEntry | undefined)[]): Quota | undefined {
-  return entries
-    .filter((entry): entry is RateEntry => entry !== undefined && entry.declared === undefined)
-    .sort((a, b) => a.refillRate - b.refillRate || a.capacity - b.capacity || a.burst - b.burst)[0]
 }

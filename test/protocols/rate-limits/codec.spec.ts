@@ -98,12 +98,10 @@ describe('protocols/rate-limits', () => {
     const entry = { capacity: 10, refillRate: 0.5, burst: 0, life: 7 }
     assert.deepEqual(readRateEntry(entry), entry)
     assert.deepEqual(readRateEntry({ ...entry, among: 9 }), { ...entry, among: 9 })
-    const current = { ...entry, declared: { capacity: 5, refillRate: 1, burst: 2 }, reserved: 0.25, reach: 3 }
+    const current = { ...entry, reserved: 0.25, reach: 3 }
     assert.deepEqual(readRateEntry({ ...current, future: 1 }), current)
     const nonsense = [
       { capacity: 0 },
-      { declared: null },
-      { declared: { capacity: 5, refillRate: 0, burst: 0 } },
       { reserved: 1 },
       { reserved: Number.NaN },
       { reach: 0 },
