@@ -68,7 +68,7 @@ export function gossipOf(components: GossipComponents): Gossip {
     const shared = driver.maps.open(`${kind}/${name}`, durable)
     const flushed = (): Promise<void> => driver.maps.flushed()
     const Collection = kind === 'observed-remove-set' ? ObservedRemoveSet : LastWriterWinsMap
-    return new Collection(name, shared, flushed, (value) => messageBuilder.checkForAll(value))
+    return new Collection(name, shared, flushed)
   }
   return {
     spread: async (topic, data, options = {}) => {

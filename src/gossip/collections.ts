@@ -14,13 +14,11 @@ abstract class Collection implements Replicated {
   readonly name: string
   protected readonly map: SharedMap
   readonly #flushed: () => Promise<void>
-  protected readonly checkValue: (value: unknown) => void
 
-  constructor(name: string, map: SharedMap, flushed: () => Promise<void>, checkValue: (value: unknown) => void) {
+  constructor(name: string, map: SharedMap, flushed: () => Promise<void>) {
     this.name = name
     this.map = map
     this.#flushed = flushed
-    this.checkValue = checkValue
   }
 
   get ready(): Promise<void> {
@@ -59,7 +57,6 @@ export class LastWriterWinsMap<V> extends Collection implements GossipMap<V> {
       const text = `The value has ${bytes.length} bytes; the limit is ${MAX_VALUE_BYTES}.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text, { details: { key } })
     }
-    this.checkValue(value)
     this.map.write(key, unpooled(bytes))
   }
 
@@ -108,7 +105,6 @@ export class ObservedRemoveSet<T> extends Collection implements GossipSet<T> {
         `The set element exceeds the limit of ${(MAX_KEY_BYTES * 3) / 4} bytes.`
       )
     }
-    this.checkValue(value)
     this.map.write(key, PRESENT)
   }
 
