@@ -3,7 +3,7 @@
 import * as f from '../envelope/control/fields.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_FRAME_BYTES, REPORTER } from './constants.ts'
-import { type Answer, type Call, JOB_STATES, OPERATIONS, type Report, TRACE_ID } from './messages.ts'
+import { type Answer, type Call, OPERATIONS, type Report, TRACE_ID } from './messages.ts'
 
 const OPERATION = f.variant('op', OPERATIONS)
 const utf8 = new TextDecoder('utf-8', { fatal: true })
@@ -31,13 +31,11 @@ export function parseFrame(bytes: Uint8Array): Record<string, unknown> {
   return value as Record<string, unknown>
 }
 
-/** An operation of a later version is returned as `'unknown'`. Throws `ERR_MALFORMED`. */
-export function decodeCall(bytes: Uint8Array): Call | { id: number; op: 'unknown' } {
+/** Throws `ERR_MALFORMED`. */
+export function decodeCall(bytes: Uint8Array): Call {
   const frame = parseFrame(bytes)
   const id = f.parse(f.count, frame.id, 'id of a monitoring call')
-  const { op, state } = frame
-  const isKnown = op === 'jobs' ? JOB_STATES.includes(state as never) : Object.keys(OPERATIONS).includes(op as string)
-  return isKnown ? { id, ...f.parse(OPERATION, frame, 'monitoring call') } : { id, op: 'unknown' }
+  return { id, ...f.parse(OPERATION, frame, 'monitoring call') }
 }
 
 export function isTraceId(value: unknown): value is string {

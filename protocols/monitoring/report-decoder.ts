@@ -176,11 +176,12 @@ const answer = f.map({
   error: f.optional(f.map({ code: text, message: cut(MAX_REASON_CHARS) }))
 })
 
-/** `peer` is the authenticated sender. Returns undefined for a type of a later version. Throws `ERR_MALFORMED`. */
-export function decodeReport(bytes: Uint8Array, peer: string): Report | undefined {
+/** `peer` is the authenticated sender. Throws `ERR_MALFORMED`. */
+export function decodeReport(bytes: Uint8Array, peer: string): Report {
   const { type, data } = parseFrame(bytes)
   const table = TABLES.get(type)
-  return table && ({ type, data: own(table, data, peer) } as Report)
+  if (table === undefined) throw malformed('its type is unknown')
+  return { type, data: own(table, data, peer) } as Report
 }
 
 /** Throws `ERR_MALFORMED`. */

@@ -57,7 +57,7 @@ export interface JobReportPage {
   jobs: JobReport[]
   /** True if more jobs may match: the limit was reached, or a node searched only part of its jobs. */
   more: boolean
-  /** The nodes that could not be asked, or that run a release which cannot list its jobs. */
+  /** The nodes that could not be asked. */
   unreachable: string[]
 }
 

@@ -101,10 +101,10 @@ export class MeshState {
     if (entry?.view.state === 'up') enter(entry, 'suspect', now)
   }
 
-  refused(peer: string, state: 'too-old' | 'forbidden', now: Instant): void {
+  denied(peer: string, now: Instant): void {
     const entry = this.#members.get(peer)
     if (entry === undefined) return
-    enter(entry, state, now)
+    enter(entry, 'forbidden', now)
     entry.metrics = undefined
     entry.deadline = Number.POSITIVE_INFINITY
   }

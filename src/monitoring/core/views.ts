@@ -46,10 +46,9 @@ export interface MeshSnapshot {
  * - `suspect`: the failure detector suspects the node.
  * - `failed`: the node was declared dead.
  * - `left`: the node stopped gracefully.
- * - `too-old`: the node runs a release without monitoring.
  * - `forbidden`: the node's rules do not give the observing node the `admin` permission.
  */
-export type NodeState = 'connecting' | 'up' | 'silent' | 'suspect' | 'failed' | 'left' | 'too-old' | 'forbidden'
+export type NodeState = 'connecting' | 'up' | 'silent' | 'suspect' | 'failed' | 'left' | 'forbidden'
 
 export interface NodeView {
   peer: string

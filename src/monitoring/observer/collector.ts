@@ -71,7 +71,7 @@ export class Collector implements Watcher {
     const { membership, reporter, clock, links } = this.#components
     this.#unsubscribers = [
       membership.subscribe((event) => this.#onMembership(event)),
-      links.reconnections.subscribe(({ kind, peer }) => this.#setReconnecting(peer, kind === 'peer-reconnecting'))
+      links.reconnections.onChange(({ peer }) => this.#setReconnecting(peer, links.reconnections.isReconnecting(peer)))
     ]
     this.#add(membership.self)
     for (const { record } of membership.members()) this.#add(record)
@@ -124,9 +124,6 @@ export class Collector implements Watcher {
     }
     const client = this.#clients.get(peer)
     if (client === undefined) throw new MeshError('ERR_PEER_UNREACHABLE', `Node ${peer} is not a member of the mesh.`)
-    if (this.state.stateOf(peer) === 'too-old') {
-      throw new MeshError('ERR_UNSUPPORTED', `Node ${peer} runs a release without monitoring. Upgrade it.`)
-    }
     return client.call(operation, wait)
   }
 
@@ -159,8 +156,8 @@ export class Collector implements Watcher {
       links,
       clock,
       reported: (report) => this.#reported(report),
-      refused: (peer, why) => {
-        this.state.refused(peer, why, this.#now())
+      denied: () => {
+        this.state.denied(peer, this.#now())
         this.#heard(peer)
         this.#changed()
       }

@@ -15,8 +15,6 @@ export const CALL_TIMEOUT_MS = 5_000
 const RENEW_MS = LEASE_MS / 3
 /** The delay before a closed link is opened again. The link table adds its backoff. */
 const RETRY_MS = 1_000
-/** An upgraded node joins as a new member and is asked at once, so this retry only corrects a mistake. */
-const TOO_OLD_RETRY_MS = 60_000
 /** Several times what a node sends in one interval. Excess reports are dropped. */
 const MAX_REPORTS_PER_SECOND = 1_000
 const EMPTY = new Uint8Array(0)
@@ -30,7 +28,8 @@ export interface NodeClientComponents {
   readonly links: Links
   readonly clock: Clock
   reported(report: Report): void
-  refused(peer: string, why: 'too-old' | 'forbidden'): void
+  /** The node's rules do not let this node observe it. */
+  denied(): void
 }
 
 /** Links outlive their clients, so call ids must not repeat within the process. */
@@ -90,11 +89,10 @@ export class NodeClient {
 
   /** Throws `ERR_PROTOCOL`, `ERR_MALFORMED` or `ERR_LIMIT`. */
   frame(link: Link, kind: number, body: Uint8Array): void {
-    const { clock, reported, refused } = this.#components
+    const { clock, reported, denied } = this.#components
     if (kind === Kind.report) {
-      const report = this.#reports.admits(clock.monotonic()) ? decodeReport(body, this.#peer) : undefined
-      if (report !== undefined) reported(report)
-    } else if (kind === Kind.denied) refused(this.#peer, 'forbidden')
+      if (this.#reports.admits(clock.monotonic())) reported(decodeReport(body, this.#peer))
+    } else if (kind === Kind.denied) denied()
     else if (kind === Kind.item || kind === Kind.end) this.#answered(link, kind, body)
     else throw new MeshError('ERR_PROTOCOL', `Unexpected monitoring frame of kind ${kind}.`)
   }
@@ -103,9 +101,7 @@ export class NodeClient {
     this.#calls.fail(link, () => error ?? new MeshError('ERR_LINK_CLOSED', 'The link closed before the answer.'))
     if (link !== this.#link) return
     this.#link = undefined
-    const isTooOld = (error as MeshError | undefined)?.code === 'ERR_UNSUPPORTED'
-    if (isTooOld) this.#components.refused(this.#peer, 'too-old')
-    this.#due = this.#components.clock.monotonic() + (isTooOld ? TOO_OLD_RETRY_MS : RETRY_MS)
+    this.#due = this.#components.clock.monotonic() + RETRY_MS
   }
 
   /** Ends the lease, and fails the open calls with `error`. */

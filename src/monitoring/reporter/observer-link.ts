@@ -1,7 +1,7 @@
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { decodeCall, encodeFrame, encodeReport } from '../../../protocols/monitoring/codec.ts'
 import { Kind, MAX_FRAME_BYTES, MAX_REASON_CHARS, MAX_TEXT_CHARS } from '../../../protocols/monitoring/constants.ts'
-import type { Answer, Report } from '../../../protocols/monitoring/messages.ts'
+import type { Answer, Call, Report } from '../../../protocols/monitoring/messages.ts'
 import type { Link } from '../../links/types.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import { RateCap } from '../../telemetry/core/rate-cap.ts'
@@ -76,7 +76,7 @@ export class ObserverLink implements Watcher {
     if (!this.#link.closed && this.#link.writable && body.length <= MAX_FRAME_BYTES) this.#link.send(kind, body, true)
   }
 
-  async #answer(call: ReturnType<typeof decodeCall>): Promise<void> {
+  async #answer(call: Call): Promise<void> {
     const { id } = call
     const { authority, host } = this.#components
     let end: Answer
@@ -84,7 +84,6 @@ export class ObserverLink implements Watcher {
     try {
       const refusal = authority.refusalOfHost('admin', this.#link.peer, host.peer)
       if (refusal !== undefined) throw refusal
-      if (call.op === 'unknown') throw new MeshError('ERR_UNSUPPORTED', 'The node does not know this operation.')
       if (this.#openCalls > MAX_OPEN_CALLS) {
         throw new MeshError('ERR_OVERLOADED', `The node is already answering ${MAX_OPEN_CALLS} calls of this observer.`)
       }
