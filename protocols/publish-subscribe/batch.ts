@@ -20,7 +20,7 @@ export function isSameStamp(stamp: Uint8Array): boolean {
 
 /**
  * A batch being built. Consecutive messages of one topic write the topic once. A compact batch also writes the head of
- * its messages once, and only nodes with `COMPACT_FEATURE` can read it.
+ * its messages once.
  */
 export class BatchWriter {
   readonly #writer: ByteWriter

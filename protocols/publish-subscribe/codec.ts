@@ -75,20 +75,19 @@ export function decodeAsked(body: Uint8Array): { token: number; batch: Uint8Arra
 /** `span` is `to - from`. */
 const RANGE = { epoch: b.count, channel: b.integer(0, CHANNELS - 1), from: b.count, span: b.integer(0, MAX_REPAIR - 1) }
 
-const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 3) }), {
-  decode: ({ span, rest: [since, joined, earliest], ...range }): Repair => {
+const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 2) }), {
+  decode: ({ span, rest: [joined, earliest], ...range }): Repair => {
     return {
       ...range,
       to: range.from + span,
-      ...(since !== undefined && { since }),
       ...(joined !== undefined && { joined }),
       ...(earliest !== undefined && { earliest })
     }
   },
-  encode: ({ to, since, joined, earliest, ...range }) => ({
+  encode: ({ to, joined, earliest, ...range }) => ({
     ...range,
     span: to - range.from,
-    rest: [since, joined, earliest].filter((field) => field !== undefined)
+    rest: [joined, earliest].filter((field) => field !== undefined)
   })
 })
 

@@ -33,34 +33,21 @@ export const MAX_TOPIC_TOKENS = 16
 export const MAX_TOPIC_LENGTH = 256
 /** In UTF-8 a UTF-16 unit takes at most three bytes. */
 export const MAX_TOPIC_BYTES = 3 * MAX_TOPIC_LENGTH
-/** The most runs in a log history on the wire. Their text form fits a fetch's pattern. */
+/** The most runs in a log history on the wire. */
 export const MAX_HISTORY_RUNS = 32
 
 /** About one link write. Larger batches add latency without improving throughput. */
 export const MAX_BATCH_BYTES = 65_536
 /** Bounds the reader's work per batch. */
 export const MAX_BATCH_MESSAGES = 1_024
-/** The hello feature of nodes that read runs: consecutive publications that share one causal stamp. */
-export const RUNS_FEATURE = 'publication-runs'
-/** The hello feature of nodes that accept a larger at-least-once window on a long path, and the largest factor. */
-export const LARGE_WINDOWS_FEATURE = 'large-windows'
+/** The largest factor by which an at-least-once window grows on a long path. */
 export const MAX_WINDOW_GROWTH = 4
-/** The hello feature and the membership entry of nodes that read compact batches. */
-export const COMPACT_FEATURE = 'compact-publications'
 /** The heads that a compact batch, or a link, can refer to. */
 export const HEAD_SLOTS = 256
 /** The most that a compact batch may grow when its heads are written out. */
 export const MAX_BATCH_EXPANSION = 524_288
 /** How many records back a record on disk may find its head. */
 export const MAX_RECORD_DISTANCE = 1_024
-/** The value of the `queue-groups` entry. */
-export const QUEUE_GROUPS_VERSION = 5
-/**
- * From these versions, a publisher bounds retries and reads the state `unread`, a member reads any number of
- * redeliveries, a publisher reads the advice of a failure, a member reads another publisher's messages, and a member
- * reads the assignees of a totally ordered publication.
- */
-export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3, advice: 4, orphans: 5, assignees: 5 } as const
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */
@@ -82,12 +69,6 @@ export const ANY_PUBLISHER = '*'
 /** Logs in one `departed` frame. */
 export const MAX_DEPARTED = 1_024
 
-/** The membership entry of nodes that read the frame `missed`. */
-export const GAP_NOTICES_KEY = 'gap-notices'
-/** The membership entry of nodes that read the field `since` of a repair. */
-export const REPAIR_SINCE_KEY = 'repair-since'
-/** Its value if the node also reads `joined`. */
-export const REPAIR_JOINED_VERSION = 2
 /** The membership entry that lists a publisher's lasting backlogs of at-least-once queue groups. */
 export const BACKLOGS_KEY = 'queue-backlogs'
 /** Topics in one `missed` frame. */
@@ -95,8 +76,6 @@ export const MAX_MISSED_TOPICS = 64
 /** A queue group's name has at most 128 UTF-16 units. */
 export const MAX_QUEUE_BYTES = 384
 
-/** The hello feature of nodes that read the frames `probe` and `pass`. */
-export const WAIT_PROBES_FEATURE = 'wait-probes'
 /** Fits the name of a queue group or agent, also that of a gateway's caller. */
 export const MAX_WAIT_NAME_BYTES = 4_096
 
@@ -124,8 +103,6 @@ export const FRAME = {
   /** Work for a member of a queue group. Counted. */
   assign: 0x1b,
   report: 0x1c,
-  /** `entries` with the log's history, for a reader that sent its own. Counted. */
-  markedEntries: 0x1d,
   /** Answers a digest for `ANY_PUBLISHER`. Counted. */
   departed: 0x1e,
   /** The kind of another counted frame, and its body as a compact batch. Counted. */

@@ -1,15 +1,17 @@
 /** Encodes and decodes publication log records and the frames that read them. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
-import { codecOf } from '../envelope/control/binary-fields.ts'
+import { codecOf, flag, optional } from '../envelope/control/binary-fields.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_HISTORY_RUNS, MAX_RECORD_DISTANCE, MAX_TOPIC_BYTES } from './constants.ts'
-import type { Entries, LogEntry, LogHistory, LogRecord } from './messages.ts'
+import { MAX_RECORD_DISTANCE, MAX_TOPIC_BYTES } from './constants.ts'
+import type { Entries, LogEntry, LogRecord } from './messages.ts'
 import { DEPARTED_LOGS, FETCH, LOG_HISTORY } from './messages.ts'
 
 export const { encode: encodeFetch, decode: decodeFetch } = codecOf(FETCH)
 export const { encode: encodeDeparted, decode: decodeDeparted } = codecOf(DEPARTED_LOGS)
 export const { write: writeHistory, read: readHistory } = LOG_HISTORY
+
+const HISTORY = optional(LOG_HISTORY)
 
 /** Builds an `entries` frame. The header is added last, because it depends on the entries. */
 export class EntriesWriter {
@@ -34,9 +36,11 @@ export class EntriesWriter {
     this.#topic = topic
   }
 
-  finish({ reader, turn, epoch, first, last, to }: Omit<Entries, 'after' | 'entries'>): Uint8Array {
+  finish({ reader, turn, epoch, first, last, to, history, diverged }: Omit<Entries, 'after' | 'entries'>): Uint8Array {
     const frame = new ByteWriter(this.#writer.length + 64)
     frame.number(reader).number(turn).number(epoch).number(first).number(last)
+    HISTORY.write(frame, history)
+    flag.write(frame, diverged)
     return frame
       .number(this.#after)
       .number(to - this.#after)
@@ -49,7 +53,9 @@ export class EntriesWriter {
 export function decodeEntries(body: Uint8Array): Entries {
   const from = new ByteReader(body)
   const [reader, turn, epoch] = [from.number(), from.number(), from.number()]
-  const [first, last, after] = [from.number(), from.number(), from.number()]
+  const [first, last] = [from.number(), from.number()]
+  const [history, diverged] = [HISTORY.read(from), flag.read(from)]
+  const after = from.number()
   const to = after + from.number()
   const entries: LogEntry[] = []
   let sequence = after
@@ -65,42 +71,21 @@ export function decodeEntries(body: Uint8Array): Entries {
     }
     entries.push({ sequence, time, topic, bytes: from.bytes(body.length).slice() })
   }
-  return { reader, turn, epoch, first, last, after, to, entries }
-}
-
-/** Throws `ERR_MALFORMED`. */
-export function parseHistory(text: string): LogHistory {
-  if (text === '') return []
-  return text.split(',').map((mark, i) => {
-    const [, first = '', second = ''] = /^([\da-z]+)\.([\da-z]+)$/.exec(mark) ?? []
-    const [run, sequence] = [Number.parseInt(first, 36), Number.parseInt(second, 36)]
-    if (i < MAX_HISTORY_RUNS && Number.isSafeInteger(run) && Number.isSafeInteger(sequence)) return { run, sequence }
-    throw new MeshError('ERR_MALFORMED', 'publish-subscribe: invalid log history')
-  })
-}
-
-/** Turns the body of an `entries` frame into that of a `markedEntries` frame. */
-export function markEntries(history: LogHistory, diverged: boolean, entries: Uint8Array): Uint8Array {
-  const writer = new ByteWriter(entries.length + 32)
-  writeHistory(writer, history)
-  return writer.number(Number(diverged)).raw(entries).finish()
-}
-
-/** Throws `ERR_MALFORMED`. */
-export function decodeMarkedEntries(body: Uint8Array): Entries {
-  const from = new ByteReader(body)
-  const history = readHistory(from)
-  const diverged = from.number(1) === 1
-  return { ...decodeEntries(from.rest()), history, diverged }
+  return { reader, turn, epoch, first, last, history, diverged, after, to, entries }
 }
 
 /**
  * Encodes a record for disk. Its position in the log implies its sequence number. An empty text, which is never a
  * topic, announces the run, and a second one the distance.
  */
-export function encodeRecord({ time, run, distance, topic, bytes }: Omit<LogRecord, 'sequence'>): Uint8Array {
-  const writer = new ByteWriter(bytes.length + 72).number(time)
-  if (run !== undefined) writer.text('').number(run)
+export function encodeRecord({
+  time,
+  run,
+  distance,
+  topic,
+  bytes
+}: Omit<LogRecord, 'sequence'> & { readonly run: number }): Uint8Array {
+  const writer = new ByteWriter(bytes.length + 72).number(time).text('').number(run)
   if (distance !== undefined) writer.text('').number(distance)
   if (!distance) writer.text(topic)
   return writer.raw(bytes).view()

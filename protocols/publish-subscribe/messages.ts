@@ -60,16 +60,17 @@ export interface Repair {
   channel: number
   from: number
   to: number
-  /** Also requests the packets for other receivers that were broadcast from this time on, by the publisher's clock. */
-  since?: number | undefined
-  /** The same moment in the requester's steady time. It takes precedence. */
+  /** Also requests the packets for other receivers that were broadcast from this steady time of the requester on. */
   joined?: number | undefined
-  /** Allows an answer beyond the range, from this number on. It is below `from` if the requester has guessed its start. */
+  /**
+   * Allows an answer beyond the range, from this number on. It is below `from` if the requester has guessed its start.
+   * Requires `joined`.
+   */
   earliest?: number | undefined
 }
 
 /** Ends the answer to a repair. Packets that are still missing will not be sent. */
-export interface Skip extends Omit<Repair, 'since' | 'joined' | 'earliest'> {
+export interface Skip extends Omit<Repair, 'joined' | 'earliest'> {
   /** How many possibly relevant packets the publisher no longer has. */
   lost: number
 }
@@ -133,6 +134,20 @@ const START_POSITION = b.indexed([
 /** The position at which a log reader starts. */
 export type StartPosition = b.Infer<typeof START_POSITION>
 
+const LOG_MARK = b.struct({ run: b.count, sequence: b.count })
+export const LOG_HISTORY = b.list(LOG_MARK, MAX_HISTORY_RUNS)
+
+/** The last known entry of one process run in a log. */
+export type LogMark = Readonly<b.Infer<typeof LOG_MARK>>
+
+/** One mark for each run, oldest first. */
+export type LogHistory = readonly LogMark[]
+
+const CREATION = b.struct({ time: b.count, age: b.count })
+
+/** A subscription's creation in its node's steady time, and its age in ms when that node sent the fetch. */
+export type Creation = Readonly<b.Infer<typeof CREATION>>
+
 export const FETCH = b.struct({
   /** Reader id, chosen by the subscriber. */
   reader: b.count,
@@ -146,7 +161,11 @@ export const FETCH = b.struct({
   value: b.count,
   /** Cumulative credit since the reader was last opened, in messages and bytes. */
   messages: b.count,
-  bytes: b.count
+  bytes: b.count,
+  /** What the reader has seen of the log. With it, the answers have the log's history. */
+  history: b.optional(LOG_HISTORY),
+  /** The source leaves out the entries before it. */
+  creation: b.optional(CREATION)
 })
 
 /** Opens a log reader or grants it more credit. */
@@ -162,7 +181,7 @@ export interface LogEntry {
 
 /** A log entry on disk. */
 export interface LogRecord extends LogEntry {
-  /** The random id of the process run that wrote it. Absent in records of version 0.1.0, which count as run 0. */
+  /** The random id of the process run that wrote it. Absent in records of release 0.1.0, which count as run 0. */
   readonly run?: number
   /**
    * 0 if later records may use this one's topic and head. Above 0, it uses those of the record that many numbers back:
@@ -170,15 +189,6 @@ export interface LogRecord extends LogEntry {
    */
   readonly distance?: number | undefined
 }
-
-const LOG_MARK = b.struct({ run: b.count, sequence: b.count })
-export const LOG_HISTORY = b.list(LOG_MARK, MAX_HISTORY_RUNS)
-
-/** The last known entry of one process run in a log. */
-export type LogMark = Readonly<b.Infer<typeof LOG_MARK>>
-
-/** One mark for each run, oldest first. */
-export type LogHistory = readonly LogMark[]
 
 /** All matching log entries in (`after`, `to`]. */
 export interface Entries {
@@ -193,10 +203,10 @@ export interface Entries {
   after: number
   to: number
   entries: LogEntry[]
-  /** The latest runs of the log. Only in `markedEntries`. */
-  history?: LogHistory
-  /** The log lacks entries that the reader's history covers. Only in `markedEntries`. */
-  diverged?: boolean
+  /** The latest runs of the log, if the reader has sent its own and the source knows them. */
+  history?: LogHistory | undefined
+  /** The log lacks entries that the reader's history covers. */
+  diverged: boolean
 }
 
 const DEPARTED_LOG = b.struct({ publisher: b.text(MAX_PEER_BYTES), epoch: b.count, sequence: b.count })
@@ -234,7 +244,7 @@ export interface AssignedMessage {
   readonly publisher?: string
   /** Identifies this assignment. A message that is assigned again gets a new tag. */
   readonly tag: number
-  /** The earlier attempts that may have started. A peer before version 3 knows only 0 and 1. */
+  /** The earlier attempts that may have started. */
   readonly redeliveries: number
   readonly topic: string
   readonly bytes: Uint8Array
@@ -256,7 +266,7 @@ export const QUEUE_REPORT = b.struct({
   member: b.count,
   /** The latest round that the member has received. */
   round: b.count,
-  /** `unread`: no loop reads the member. It is sent only to publishers of queue group version 2. */
+  /** `unread`: no loop reads the member. */
   state: b.indexed(['active', 'draining', 'closed', 'unread']),
   /** The number of messages requested; 0 if the report is not a request. */
   want: b.count,
@@ -267,11 +277,6 @@ export const QUEUE_REPORT = b.struct({
 
 /** From a member of a queue group to a publisher. */
 export type QueueReport = Readonly<b.Infer<typeof QUEUE_REPORT>>
-
-/** The text form of a history, which a fetch carries in place of its pattern. */
-export function formatHistory(history: LogHistory): string {
-  return history.map(({ run, sequence }) => `${run.toString(36)}.${sequence.toString(36)}`).join()
-}
 
 export interface WaitProbe {
   /** What the sender waits for: its stream's window, link credit, a queue group's members, or work for its agent. */

@@ -10,11 +10,7 @@ const MODES = ['work', 'empty', 'probe', 'handover'] as const
 /** Added to the mode if each message is followed by its publisher. */
 const WITH_PUBLISHERS = 4
 
-/** `isCounted` is false for a member that reads the redeliveries as a flag. */
-export function encodeAssignment(
-  { session, member, round, mode, messages }: QueueAssignment,
-  isCounted = true
-): Uint8Array {
+export function encodeAssignment({ session, member, round, mode, messages }: QueueAssignment): Uint8Array {
   const flag = messages.some(({ publisher }) => publisher !== undefined) ? WITH_PUBLISHERS : 0
   const writer = new ByteWriter(512)
     .number(session)
@@ -22,11 +18,7 @@ export function encodeAssignment(
     .number(round)
     .number(MODES.indexOf(mode) + flag)
   for (const { tag, redeliveries, topic, bytes, publisher = '' } of messages) {
-    writer
-      .number(tag)
-      .number(isCounted ? redeliveries : Math.min(redeliveries, 1))
-      .text(topic)
-      .bytes(bytes)
+    writer.number(tag).number(redeliveries).text(topic).bytes(bytes)
     if (flag > 0) writer.text(publisher)
   }
   return writer.finish()

@@ -8,10 +8,7 @@ export const TOPICS_GROUP = 'topics'
 /** Stands for the group's log wherever a position names a publisher. */
 export const REPLICATED_LOG = 'control-plane/topics'
 
-/** The membership entry of a node whose acknowledged subscriptions read the group's log. */
-export const READER_KEY = 'replicated-topics'
-
-/** Only a command with an `evict` or `forget` section has this version. The others have version 1. */
+/** The version of the commands and snapshots that are written. Version 1 has no `evict` or `forget` section. */
 export const COMMAND_VERSION = 2
 
 /** Publications in one call or one reply, and sequence numbers in one report. */

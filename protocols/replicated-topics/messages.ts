@@ -170,8 +170,6 @@ export interface PullReply extends Cursor {
   readonly gap?: Gap | undefined
   /** Where the group starts, if this call has created it. */
   readonly start?: number | undefined
-  /** The leader reads the advice of a failure in a report. 0.3.0 leaves it out. */
-  readonly readsAdvice?: boolean | undefined
 }
 
 /** The position of a subscription with `durable: 'replicated'`, or of a queue group. */

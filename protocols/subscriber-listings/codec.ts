@@ -8,10 +8,10 @@ import { LISTING, LISTING_ID, PATTERN, type SignedListing } from './messages.ts'
 
 const DOMAIN = new TextEncoder().encode(LISTING_SIGNATURE_DOMAIN)
 
-export const { encode: encodeListingId, decode: decodeListingId } = b.codecOf(b.struct(LISTING_ID), 'ignored')
+export const { encode: encodeListingId, decode: decodeListingId } = b.codecOf(b.struct(LISTING_ID))
 
 /** The body is the listed pattern on which the sender publishes. */
-export const { encode: encodeMeet, decode: decodeMeet } = b.codecOf(PATTERN, 'ignored')
+export const { encode: encodeMeet, decode: decodeMeet } = b.codecOf(PATTERN)
 
 /** The signed part of a listing. */
 export const encodeListing = b.codecOf(LISTING).encode
@@ -48,9 +48,10 @@ export function decodeTimedListing(body: Uint8Array): { remaining: number; listi
 
 export const encodeListingSummary = b.codecOf(b.repeated(b.count)).encode
 
-/** Returns the fingerprints, and one more number if the sender reads timed listings. Throws `ERR_MALFORMED`. */
+/** Returns one fingerprint for each bucket. Throws `ERR_MALFORMED`. */
 export function decodeListingSummary(body: Uint8Array): number[] {
   const reader = new ByteReader(body)
   const fingerprints = Array.from({ length: LISTING_BUCKETS }, () => reader.number())
-  return reader.done ? fingerprints : [...fingerprints, reader.number()]
+  reader.end()
+  return fingerprints
 }

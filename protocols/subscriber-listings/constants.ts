@@ -14,11 +14,9 @@ export const LISTING_FRAME = {
   flood: 0x10,
   confirm: 0x11,
   summary: 0x12,
-  /** A listing in answer to a summary. An empty body ends the answer. Counted. */
+  /** A listing and its remaining lifetime, in answer to a summary. An empty body ends the answer. Counted. */
   listing: 0x13,
   /** A publisher asks a subscriber to keep it in its view. */
   meet: 0x14,
-  met: 0x15,
-  /** A `listing` with its remaining lifetime, for a peer whose summary asked for that. Counted. */
-  timedListing: 0x16
+  met: 0x15
 } as const

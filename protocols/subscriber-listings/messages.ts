@@ -13,8 +13,6 @@ export type ListingId = Readonly<b.Shape<typeof LISTING_ID>>
 
 export const LISTING = b.struct({
   ...LISTING_ID,
-  /** Wall-clock ms. */
-  expires: b.count,
   addresses: b.list(b.name(MAX_ADDRESS_BYTES), MAX_ADDRESSES),
   patterns: b.list(PATTERN, MAX_LISTED_PATTERNS)
 })

@@ -1,5 +1,7 @@
 /** Creates the components that all ways share. */
 
+import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
+import { encodeMissed } from '../../protocols/publish-subscribe/missed-codec.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { Acknowledgements } from './common/acknowledgements.ts'
 import { CompactFrames } from './common/compact-frames.ts'
@@ -11,7 +13,6 @@ import { SteadyClock } from './common/steady-clock.ts'
 import { Transit } from './common/transit.ts'
 import type { PubSubComponents } from './common/types.ts'
 import { Deadlocks, type DeadlocksComponents } from './deadlocks.ts'
-import { GapNotifier } from './interest/gap-notifier.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
 import { InterestView } from './interest/interest-view.ts'
 import { PeerClocks } from './interest/peer-clocks.ts'
@@ -75,7 +76,6 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     deadlocks,
     transit
   })
-  const notifier = new GapNotifier(membership, outbound)
   return {
     ...components,
     ...{ self, limits, stats, coalescer, incidents, stopped, view, routes, publisher },
@@ -85,14 +85,13 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     transit,
     steady,
     peerClocks: new PeerClocks({ self, clock, steady, view, outbound, transit }),
-    sendMissed: (peer, notice) => notifier.sendMissed(peer, notice),
+    sendMissed: (peer, notice) => view.knows(peer) && outbound.signal(peer, FRAME.missed, encodeMissed(notice)),
     acknowledgements: new Acknowledgements(transit),
     compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission, (peer) => incidents.overtaken(peer)),
     local: new LocalSubscriptions(limits.topics),
     reliableLocal: new LocalSubscriptions(limits.topics),
     pressure,
-    deadlocks,
-    batchListeners: new Set()
+    deadlocks
   }
 }

@@ -1,6 +1,6 @@
 /** Drives `core/wait-graph.ts`: tracks the blocked publications by origin, and exchanges probes and passes. */
 
-import { FRAME, WAIT_PROBES_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
+import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
 import type { WaitPass } from '../../protocols/publish-subscribe/messages.ts'
 import { decodePass, decodeProbe, encodePass, encodeProbe } from '../../protocols/publish-subscribe/wait-codec.ts'
 import type { Clock, Timer } from '../base/ports.ts'
@@ -14,7 +14,7 @@ import { type BlockedPublication, PublishWaiter } from './publish-waiter.ts'
 export interface DeadlocksComponents {
   readonly self: string
   readonly clock: Clock
-  readonly outbound: Pick<PublisherLinks, 'signal' | 'signalIf'>
+  readonly outbound: Pick<PublisherLinks, 'signal'>
   /** The consumers on this node that the peer waits for. */
   consumers(from: RemoteObstacle): readonly Consumer[]
   /** Returns the link credit that at-most-once subscriptions withhold from the peer. */
@@ -45,7 +45,7 @@ export class Deadlocks {
       self,
       consumers,
       waiters: () => this.#waiters.values().filter(({ isBlocked }) => isBlocked),
-      sendProbe: (peer, probe) => outbound.signalIf(WAIT_PROBES_FEATURE, peer, FRAME.probe, encodeProbe(probe)),
+      sendProbe: (peer, probe) => outbound.signal(peer, FRAME.probe, encodeProbe(probe)),
       grant: (at, pass) => this.#grant(at, pass),
       probesDue: () => this.#probeSoon()
     })

@@ -322,7 +322,7 @@ export class PubSub {
     this.#check()
     if (reader.subscription !== undefined) return this.#subscriptions.letters.replay(reader, message)
     const { agent: queue } = reader
-    // A leader of release 0.2.0 kept the dead letters of replicated publications on its own disk.
+    // In release 0.2.0, a leader stored the dead letters of replicated publications on its own disk.
     if (message.guarantee?.replicated && this.#replicated.topics.isMember) {
       const bytes = encodeReplay(message, this.context.clock.now())
       const { publisher } = this.#replicated.topics

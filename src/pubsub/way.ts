@@ -3,7 +3,6 @@
  * folder with a factory. This file is the contract between the ways and the rest of publish-subscribe.
  */
 
-import type { HeadTable } from '../../protocols/publish-subscribe/head-slots.ts'
 import type { Missed } from '../../protocols/publish-subscribe/missed-codec.ts'
 import type { Link } from '../links/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
@@ -90,7 +89,7 @@ export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   readonly rendezvous: Rendezvous
   readonly outbound: PublisherLinks
   readonly transit: Transit
-  /** Sends a peer a notice of missed publications. Returns false if the peer cannot read it. */
+  /** Sends a peer a notice of missed publications. Returns false if the peer is not in the view, or its link fails. */
   sendMissed(peer: string, notice: Missed): boolean
   readonly acknowledgements: Acknowledgements
   readonly compactFrames: CompactFrames
@@ -101,8 +100,6 @@ export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
   /** Backpressure from at-most-once subscriptions, which withholds link credit. */
   readonly pressure: Backpressure
-  /** Each also gets every incoming at-most-once batch, and returns how many subscriptions it reached. */
-  readonly batchListeners: Set<(publisher: string, batch: Uint8Array, heads?: HeadTable) => number>
   readonly publisher: Publisher
   readonly deadlocks: Deadlocks
   readonly routes: TopicRoutes

@@ -43,8 +43,8 @@ export const topicViews: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/pubsub/queue/queue-catch-up.ts',
-    find: 'if (isFirst) {',
-    replace: 'if (!isFirst) this.#supply(member, { after: 0, to: log.newest, served: [] }, 0, 0); else {'
+    find: 'if (isFirst) this.#beginServing(',
+    replace: 'if (!isFirst) this.#supply(member, { after: 0, to: log.newest, served: [] }, 0); else this.#beginServing('
   },
   {
     name: 'the unread entries of a lost publisher are not reported',

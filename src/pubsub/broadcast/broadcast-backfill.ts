@@ -91,7 +91,7 @@ export class BroadcastBackfill {
 
   #isOwed(packet: RetainedPacket, peer: string, joinedAt: number): boolean {
     if (this.#ports.isIntended(packet, peer)) return true
-    return packet.sentAt >= joinedAt && (packet.broadcastAt !== undefined || this.#mayWant(packet, peer))
+    return packet.sentAt >= joinedAt && (packet.isPublic || this.#mayWant(packet, peer))
   }
 
   /** A packet that is too large to broadcast is not public, so the access rules and known subscriptions decide. */

@@ -121,7 +121,7 @@ export class BroadcastCatchUp {
       // A channel's first packet is included, because the link that kept it may have been discarded.
       if (packet === undefined || packet.order < (cursor.channels.get(packet.channel) ?? Number.POSITIVE_INFINITY))
         continue
-      if (packet.broadcastAt === undefined && !this.#ports.isGossiped(packet, peer)) continue
+      if (!packet.isPublic && !this.#ports.isGossiped(packet, peer)) continue
       if (view.isAbsent(peer) || !outbound.hasRoom(peer)) return false
       this.#ports.send(peer, this.redacted(peer, packet))
     }

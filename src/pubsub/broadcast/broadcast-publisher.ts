@@ -16,9 +16,7 @@ import {
   FRAME,
   MAX_BATCH_BYTES,
   MAX_BATCH_MESSAGES,
-  MAX_GOSSIP_BYTES,
-  REPAIR_JOINED_VERSION,
-  REPAIR_SINCE_KEY
+  MAX_GOSSIP_BYTES
 } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Ask, Repair } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Timer } from '../../base/ports.ts'
@@ -31,7 +29,6 @@ import type { WayContext, WaySender } from '../way.ts'
 import { BroadcastBackfill } from './broadcast-backfill.ts'
 import { BroadcastCatchUp } from './broadcast-catch-up.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
-import { CompactSupport } from './compact-support.ts'
 import { PacketClock } from './core/packet-clock.ts'
 import { PacketHistory, type RetainedPacket } from './packet-history.ts'
 
@@ -95,7 +92,6 @@ export class BroadcastPublisher implements WaySender<Route> {
   /** This node's incarnation, in which its packets are numbered. */
   readonly #epoch: number
   readonly #window: BroadcastWindow
-  readonly #compact: CompactSupport
   readonly #channels = new Map<number, ChannelState>()
   readonly #history: PacketHistory
   readonly #backfill: BroadcastBackfill
@@ -112,7 +108,6 @@ export class BroadcastPublisher implements WaySender<Route> {
     this.#c = context
     this.#epoch = context.membership.self.incarnation
     this.#window = new BroadcastWindow(context)
-    this.#compact = new CompactSupport(context.membership)
     this.#history = new PacketHistory(context.limits.history)
     this.catchUp = new BroadcastCatchUp(context, this.#history, {
       isGossiped: (packet, peer) =>
@@ -123,7 +118,6 @@ export class BroadcastPublisher implements WaySender<Route> {
       isIntended: (packet, peer) => this.#isIntended(packet, peer),
       send: (peer, packet) => this.#resend(peer, [packet])
     })
-    context.membership.set(REPAIR_SINCE_KEY, REPAIR_JOINED_VERSION)
   }
 
   targets(_topic: string, route: Route): Route | undefined {
@@ -195,7 +189,7 @@ export class BroadcastPublisher implements WaySender<Route> {
     const full = state.draft !== undefined && state.draft.batch.length + joinedLength(head, rest) > MAX_BATCH_BYTES
     if (full || token !== undefined) this.#flushChannel(channel, state)
     state.draft ??= {
-      batch: new BatchWriter({ compact: head !== undefined && this.#compact.universal }),
+      batch: new BatchWriter({ compact: head !== undefined }),
       routes: new Set(),
       causalNumbers: []
     }
@@ -251,7 +245,7 @@ export class BroadcastPublisher implements WaySender<Route> {
     if (lastCausal !== undefined) this.#packetClock.stamped(lastCausal, time, this.#c.clock.monotonic())
     const sealing = this.#seal(channel, number, time, batch, asked)
     state.chain = state.chain
-      .then(async () => this.#send(channel, number, time, await sealing, draft))
+      .then(async () => this.#send(channel, number, await sealing, draft))
       .catch((error: { code?: string }) => this.#c.incidents.undelivered('', error.code ?? 'broadcast'))
     state.tail?.cancel()
     this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.tailPackets, draft.routes)
@@ -296,13 +290,13 @@ export class BroadcastPublisher implements WaySender<Route> {
     return sealPacket(signed, await host.sign(signatureInput(signed)))
   }
 
-  async #send(channel: number, number: number, time: number, sealed: Uint8Array, draft: Draft): Promise<void> {
+  async #send(channel: number, number: number, sealed: Uint8Array, draft: Draft): Promise<void> {
     const { broadcast, stats } = this.#c
     const name = channelName(channel)
     const isSmall = sealed.length <= MAX_GOSSIP_BYTES
     const fitsBroadcast = isSmall && broadcast.subscribers(name).length > 0
     // A node that is cut off has no neighbours, but still owes the packet to the whole channel.
-    const broadcastAt = fitsBroadcast || (isSmall && this.#servesUnknown) ? time : undefined
+    const isPublic = fitsBroadcast || (isSmall && this.#servesUnknown)
     const sentAt = this.#c.clock.monotonic()
     const packet: RetainedPacket = {
       channel,
@@ -311,7 +305,7 @@ export class BroadcastPublisher implements WaySender<Route> {
       sealed,
       intended: draft.routes,
       causalNumbers: draft.causalNumbers,
-      broadcastAt,
+      isPublic,
       sentAt
     }
     this.#history.retain(packet)
@@ -405,18 +399,18 @@ export class BroadcastPublisher implements WaySender<Route> {
       this.#backfill.answer(peer, repair)
       return
     }
-    const { channel, from, to, joined, since = Number.POSITIVE_INFINITY } = repair
+    const { channel, from, to, joined } = repair
     const retained = (): RetainedPacket[] =>
       Array.from({ length: to - from + 1 }, (_, i) => this.#history.get(channel, from + i) ?? []).flat()
     const isIntended = (packet: RetainedPacket): boolean => this.#isIntended(packet, peer)
-    const isForOthers = (packet: RetainedPacket): boolean => packet.broadcastAt !== undefined && !isIntended(packet)
+    const isForOthers = (packet: RetainedPacket): boolean => packet.isPublic && !isIntended(packet)
     const finish = (isOwed: (packet: RetainedPacket) => boolean): void => {
       const packets = retained()
       this.#resend(peer, packets.filter(isOwed))
       outbound.send([peer], FRAME.skip, encodeSkip({ ...repair, lost: to - from + 1 - packets.length }))
     }
     if (joined === undefined || !retained().some(isForOthers)) {
-      finish((packet) => isIntended(packet) || (packet.broadcastAt ?? -1) >= since)
+      finish(isIntended)
       return
     }
     this.#resend(peer, retained().filter(isIntended))
@@ -453,7 +447,6 @@ export class BroadcastPublisher implements WaySender<Route> {
   }
 
   stop(): void {
-    this.#compact.stop()
     for (const state of this.#channels.values()) state.tail?.cancel()
   }
 }

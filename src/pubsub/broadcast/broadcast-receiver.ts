@@ -3,14 +3,8 @@
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { encodeRepair, openPacket, readBatch, signatureInput } from '../../../protocols/publish-subscribe/codec.ts'
-import {
-  channelName,
-  FRAME,
-  REPAIR_JOINED_VERSION,
-  REPAIR_SINCE_KEY
-} from '../../../protocols/publish-subscribe/constants.ts'
+import { channelName, FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Repair, SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
-import { RESUME_FEATURE } from '../../../protocols/resumption/constants.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Timer, Verdict } from '../../base/ports.ts'
 import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
@@ -33,8 +27,8 @@ interface Slot {
   readonly channel: number
   readonly stream: ChannelStream<SignedPacket>
   timer: Timer | undefined
-  /** When this node joined the channel, on the publisher's clock. Too early by the delay of the fastest packet. */
-  joinedAt: number | undefined
+  /** Whether a packet has arrived while this node was in the channel. */
+  hasJoined: boolean
 }
 
 interface Publisher {
@@ -70,19 +64,13 @@ export class BroadcastReceiver {
    * With a partial view, a subscription can be ready before the publisher knows it. The publisher would then skip a packet
    * that a later one has overtaken, so the repair asks for every broadcast since this node joined the channel.
    */
-  #since({ publisher, channel, joinedAt, stream }: Slot): Pick<Repair, 'since' | 'joined' | 'earliest'> {
-    const { view, membership, clock, steady, limits, outbound } = this.#c
-    const canBackfill = this.#needsBackfill && outbound.support([publisher], RESUME_FEATURE)
-    const version = canBackfill
-      ? REPAIR_JOINED_VERSION
-      : membership.member(publisher)?.entries.get(REPAIR_SINCE_KEY)?.value
-    if (joinedAt === undefined || !view.partial || version === undefined) return {}
-    const since = Math.floor(Math.max(joinedAt, this.replayGuard.earliest))
-    if (typeof version !== 'number' || version < REPAIR_JOINED_VERSION) return { since }
+  #since({ publisher, channel, hasJoined, stream }: Slot): Pick<Repair, 'joined' | 'earliest'> {
+    const { view, clock, steady, limits } = this.#c
+    if (!hasJoined || !view.partial) return {}
     const maxAge = limits.recency.validity + Math.max(limits.recency.skew, limits.resumeTimeout)
     const age = Math.min(this.#channels.joinedFor(channel) ?? 0, maxAge)
     const joined = Math.max(clock.monotonic() - age, this.#evictedAt.get(publisher) ?? 0)
-    return { since, joined: steady.fromMonotonic(joined), ...(canBackfill && { earliest: stream.earliest }) }
+    return { joined: steady.fromMonotonic(joined), ...(this.#needsBackfill && { earliest: stream.earliest }) }
   }
 
   /** Whether a publisher may not have known this node during an outage. */
@@ -90,12 +78,12 @@ export class BroadcastReceiver {
     return this.#c.view.partial && this.#c.limits.resumeTimeout > 0
   }
 
-  /** A plain repair would skip the packets of an outage, so the attempts only connect until the hello has arrived. */
   #repair(slot: Slot, from: number, to: number): void {
     const { outbound, rendezvous } = this.#c
     const { publisher, epoch, channel } = slot
-    if (this.#needsBackfill && !outbound.hasHello(publisher)) rendezvous.connect(publisher)
-    else outbound.signal(publisher, FRAME.repair, encodeRepair({ from, to, epoch, channel, ...this.#since(slot) }))
+    // The address of a publisher outside the view must be looked up.
+    if (this.#needsBackfill) rendezvous.connect(publisher)
+    outbound.signal(publisher, FRAME.repair, encodeRepair({ from, to, epoch, channel, ...this.#since(slot) }))
   }
 
   /** The publisher has finished a repair. */
@@ -229,10 +217,10 @@ export class BroadcastReceiver {
       const { limits } = this.#c
       const mayHaveMissed = this.#needsBackfill && (joinedFor ?? 0) > limits.settle
       const stream = new ChannelStream<SignedPacket>(limits.stream, mayHaveMissed)
-      slot = { publisher: name, epoch, channel, stream, timer: undefined, joinedAt: undefined }
+      slot = { publisher: name, epoch, channel, stream, timer: undefined, hasJoined: false }
       publisher.channels.set(channel, slot)
     }
-    if (joinedFor !== undefined) slot.joinedAt = Math.max(slot.joinedAt ?? 0, time - joinedFor)
+    slot.hasJoined ||= joinedFor !== undefined
     return slot
   }
 
@@ -281,10 +269,8 @@ export class BroadcastReceiver {
   }
 
   #deliver({ publisher, batch, time }: SignedPacket): number {
-    const { arrivals, local, batchListeners } = this.#c
-    let reached = arrivals.batch(DeliveryPath.broadcast, publisher, batch, local, undefined, time)
-    for (const listener of batchListeners) reached += listener(publisher, batch)
-    return reached
+    const { arrivals, local } = this.#c
+    return arrivals.batch(DeliveryPath.broadcast, publisher, batch, local, undefined, time)
   }
 
   /** In a mesh that is larger than the view, a broadcast may come from a publisher that has not heard of this node. */

@@ -13,8 +13,8 @@ export interface RetainedPacket {
   intended: ReadonlySet<Route>
   /** The causal sequence numbers of its messages, in ascending order. */
   causalNumbers: readonly number[]
-  /** The time in the packet, or undefined if it was meant only for links. */
-  broadcastAt: number | undefined
+  /** False if it was meant only for links, and not for everyone on the channel. */
+  isPublic: boolean
   /** Monotonic ms. */
   sentAt: number
   /** The links that have been given the packet. They deliver it unless they close. */

@@ -32,11 +32,6 @@ export class ReplayGuard {
     return this.#recency.accepts(time, now)
   }
 
-  /** The oldest signing time that is accepted, in wall-clock ms. */
-  get earliest(): number {
-    return this.#recency.earliest(this.#clock.now())
-  }
-
   /** Records the eviction of a stream whose last packet was signed at `time`. */
   forgot(time: number): void {
     this.#recency.forgot(time)

@@ -4,12 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { BatchWriter, convertBatch } from '../../../protocols/publish-subscribe/batch.ts'
 import { encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
 import { addPieces } from '../../../protocols/publish-subscribe/compact-frame.ts'
-import {
-  COMPACT_FEATURE,
-  FRAME,
-  MAX_BATCH_BYTES,
-  PUBLISH_SUBSCRIBE
-} from '../../../protocols/publish-subscribe/constants.ts'
+import { FRAME, MAX_BATCH_BYTES, PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
 import type { LinkHeads } from '../../../protocols/publish-subscribe/head-slots.ts'
 import { afterTimeLeft } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -25,8 +20,8 @@ interface Peer {
   /** The link blocked for too long without progress, so its frames are dropped until it drains. */
   stalled: boolean
   timer: Timer | undefined
-  /** The heads that this link has defined. Undefined until its peer is known to read compact batches. */
-  heads: LinkHeads | undefined
+  /** The heads that this link has defined. */
+  readonly heads: LinkHeads
   /** Ends with the latest frame that no retry would replace. */
   unrepeated?: Transfer
   /** The exact position of that frame's end, because small frames share a `Transfer`. */
@@ -93,7 +88,8 @@ export class PublisherLinks {
     known?.timer?.cancel()
     const link = this.#open(peer)
     if (link === undefined) return undefined
-    const fresh = { link, resume: undefined, stalled: false, timer: undefined, heads: undefined, deferred: [] }
+    const heads = { batches: [], wrapped: [] }
+    const fresh = { link, resume: undefined, stalled: false, timer: undefined, heads, deferred: [] }
     this.#peers.set(peer, fresh)
     return fresh
   }
@@ -133,26 +129,6 @@ export class PublisherLinks {
     return false
   }
 
-  /** Whether `support` can tell yet. Opens the link. */
-  hasHello(peer: string): boolean {
-    return this.#peer(peer)?.link.reader !== undefined
-  }
-
-  /** Whether all of the peers have announced the hello feature. */
-  support(peers: readonly string[], feature: string): boolean {
-    return peers.every((name) => {
-      const features = this.#peers.get(name)?.link.reader?.features
-      return Array.isArray(features) && features.includes(feature)
-    })
-  }
-
-  /** How many of the peers are known to read compact batches. */
-  readingCompact(peers: readonly string[]): number {
-    let count = 0
-    for (const name of peers) if (headsOf(this.#peers.get(name)) !== undefined) count++
-    return count
-  }
-
   #wait(peer: Peer): void {
     if (peer.resume !== undefined) return
     const { progress } = peer.link
@@ -185,8 +161,9 @@ export class PublisherLinks {
   }
 
   /**
-   * Like `send` for the writer's compact batch. A peer that cannot read it gets the plain form. `framed` adds the fields
-   * that precede the batch. Returns how many peers accepted it, and the total bytes.
+   * Like `send` for the writer's compact batch. A batch that must wait for a full link is deferred in the plain form,
+   * which depends on no heads of the link. `framed` adds the fields that precede the batch. Returns how many peers
+   * accepted it, and the total bytes.
    */
   sendCompact(
     peers: readonly string[],
@@ -200,8 +177,8 @@ export class PublisherLinks {
     for (const name of peers) {
       const peer = this.#accepting(name)
       if (peer === undefined) continue
-      const heads = headsOf(peer)?.batches
-      if (heads !== undefined && peer.deferred.length === 0) {
+      const heads = peer.heads.batches
+      if (peer.deferred.length === 0) {
         try {
           const start = framed(writer.startFor(heads))
           peer.link.sendCompact(kind, start, messages, writer.expansion)
@@ -252,11 +229,6 @@ export class PublisherLinks {
     return linked !== undefined && this.#frame(peer, linked, kind, body, false)
   }
 
-  /** Like `signal`, if the peer has the hello feature. A new link does not know that yet, so the caller must repeat it. */
-  signalIf(feature: string, peer: string, kind: number, body: Uint8Array): void {
-    if (this.#peer(peer) !== undefined && this.support([peer], feature)) this.signal(peer, kind, body)
-  }
-
   /** Answers a publisher's request for an acknowledgement. */
   acknowledge(publisher: string, token: number, subscribers: number): void {
     this.signal(publisher, FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }))
@@ -265,11 +237,11 @@ export class PublisherLinks {
   /** Wraps the frame if that saves heads. Throws like `Link.send`. */
   #sendCounted(peer: Peer, kind: number, body: Uint8Array): void {
     const mayWrap = body.length >= MIN_WRAPPED_BYTES && body.length <= MAX_WRAPPED_BYTES
-    const heads = mayWrap ? headsOf(peer)?.wrapped : undefined
+    const heads = peer.heads.wrapped
     const writer = this.#pieces
     writer.clear()
-    if (heads !== undefined) addPieces(writer, body)
-    if (heads === undefined || writer.expansion === 0) {
+    if (mayWrap) addPieces(writer, body)
+    if (writer.expansion === 0) {
       peer.link.send(kind, body, true)
       return
     }
@@ -344,13 +316,6 @@ function isUnacknowledged({ link, unrepeatedEnd }: Peer): boolean {
 /** Publications wait for a retired link to close. A steady publisher would otherwise never leave it. */
 function isWritable({ link, deferred }: Peer): boolean {
   return link.writable && !link.retired && deferred.length === 0
-}
-
-function headsOf(peer: Peer | undefined): LinkHeads | undefined {
-  if (peer === undefined || peer.heads !== undefined) return peer?.heads
-  const features = peer.link.remote?.features
-  if (Array.isArray(features) && features.includes(COMPACT_FEATURE)) peer.heads = { batches: [], wrapped: [] }
-  return peer.heads
 }
 
 function reasonOf(error: unknown): string {

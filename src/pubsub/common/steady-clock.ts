@@ -1,3 +1,4 @@
+import type { Creation } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 
 /** Smaller changes between the two clocks are rounding. */
@@ -27,6 +28,11 @@ export class SteadyClock {
       this.#lead += Math.max(0, jump)
     }
     return Math.floor(monotonic + this.#lead)
+  }
+
+  /** Describes the reading at which a subscription was created, for a fetch that is sent now. */
+  creationOf(time: number): Creation {
+    return { time, age: Math.max(0, this.now() - time) }
   }
 
   /** Converts a reading to the wall clock as it is set now. */

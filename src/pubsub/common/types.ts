@@ -277,8 +277,7 @@ export type PositionName = Pick<PositionRecord, 'agent' | 'queue' | 'name' | 'pa
 
 /**
  * The [positions](docs/topics.md#list-and-delete-positions) that the control plane keeps. Calls reject with
- * `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM` after `timeout`, by default 10 s, and with `ERR_UNSUPPORTED` if the leader runs
- * 0.2.0.
+ * `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM` after `timeout`, by default 10 s.
  */
 export interface Positions {
   /** Yields the positions that this node may use. `timeout` applies to each page. */

@@ -73,7 +73,6 @@ export function explainRoute(
     return { path: { chosen: 'direct', reason }, runnersUp: [], readers }
   }
   if (remote.length === 0) {
-    // The examples of release 0.1.0 print this text.
     return { path: { chosen: 'local', reason: 'no other host is known to want it' }, runnersUp: [], readers }
   }
   const hosts = new Set(remote.map(({ peer }) => peer)).size

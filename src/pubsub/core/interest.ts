@@ -35,17 +35,22 @@ interface PeerState {
 const MAX_COUNT = 1_000_000
 const NONE: ReadonlySet<number> = new Set()
 
-/** Parses an announcement. Returns undefined if it is invalid or unsupported. */
+export function isPattern(value: unknown): value is string {
+  if (typeof value !== 'string') return false
+  try {
+    validatePattern(value)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Parses an announcement. Returns undefined if it is invalid. */
 export function readInterest(value: unknown): InterestEntry | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   const { pattern, count, linked, delivery } = value as Record<string, unknown>
-  if (typeof pattern !== 'string' || typeof count !== 'number') return undefined
+  if (!isPattern(pattern) || typeof count !== 'number') return undefined
   if (!Number.isInteger(count) || count < 1 || count > MAX_COUNT) return undefined
-  try {
-    validatePattern(pattern)
-  } catch {
-    return undefined
-  }
   const reliable = delivery === 'at-least-once'
   return { pattern, delivery: reliable ? 'at-least-once' : 'at-most-once', count, linked: linked === true }
 }
@@ -54,21 +59,19 @@ export function readInterest(value: unknown): InterestEntry | undefined {
 export interface QueueInterest extends Pick<InterestEntry, 'pattern' | 'delivery'> {
   queue: string
   member: number
-  /** When the member was created, in wall-clock ms. Older releases do not announce it. */
-  since?: number
-  /** The same in its node's steady time, which takes precedence. */
+  /** When the member was created, in its node's steady time. Undefined for a member on this node. */
   created?: number
 }
 
 /** Returns undefined unless the announced value describes a member of a queue group. */
 export function readQueueInterest(value: unknown): QueueInterest | undefined {
-  const { queue, member, acknowledges, since, created } = Object(value) as Record<string, unknown>
-  if (typeof queue !== 'string' || typeof member !== 'number') return undefined
-  const pattern = readInterest(value)?.pattern
-  if (pattern === undefined || !Number.isSafeInteger(member) || member < 0) return undefined
-  const delivery = acknowledges === true ? 'at-least-once' : 'at-most-once'
-  const steady = Number.isSafeInteger(created) && { created: created as number }
-  return { pattern, queue, member, delivery, ...(typeof since === 'number' && { since }), ...steady }
+  const { pattern, queue, member, acknowledges, created } = Object(value) as Record<string, unknown>
+  if (typeof queue !== 'string' || !isPattern(pattern) || !isCount(member) || !isCount(created)) return undefined
+  return { pattern, queue, member, delivery: acknowledges === true ? 'at-least-once' : 'at-most-once', created }
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
 export function readChannels(value: unknown): ReadonlySet<number> {

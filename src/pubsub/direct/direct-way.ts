@@ -5,12 +5,7 @@ import { joinedLength, type SplitMessage } from '../../../protocols/envelope/hea
 import { BATCH_BYTES } from '../../../protocols/framing/constants.ts'
 import { BatchWriter, SAME_STAMP } from '../../../protocols/publish-subscribe/batch.ts'
 import { decodeAsked, encodeAcknowledgement, encodeAsked } from '../../../protocols/publish-subscribe/codec.ts'
-import {
-  FRAME,
-  MAX_BATCH_BYTES,
-  MAX_BATCH_MESSAGES,
-  RUNS_FEATURE
-} from '../../../protocols/publish-subscribe/constants.ts'
+import { FRAME, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Link } from '../../links/types.ts'
 import type { Publication } from '../common/publication.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
@@ -29,8 +24,6 @@ interface Run {
   readonly topic: string
   /** The version of the causal history after its first message. */
   readonly version: number
-  /** Whether all receivers read runs. Looked up at the second message. */
-  readable: boolean | undefined
 }
 
 /**
@@ -112,7 +105,7 @@ export class DirectWay implements Way, WaySender<Route> {
   add(route: Route, publication: Publication): void {
     const token = publication.tokens?.once
     const apart = token !== undefined || this.#targets !== route.linked || !this.#fits(publication)
-    if (apart) this.#begin(route.linked, publication)
+    if (apart) this.#begin(publication)
     this.#targets = route.linked
     this.#run = undefined
     this.#append(route, publication, publication.stamp)
@@ -126,18 +119,19 @@ export class DirectWay implements Way, WaySender<Route> {
     publication.remote += route.subscribers
   }
 
-  #begin({ peers }: Targets, { head, rest }: SplitMessage): void {
+  /** A message that fills a batch by itself gains nothing from the compact form. */
+  #begin({ head, rest }: SplitMessage): void {
     this.flush()
-    const compact = joinedLength(head, rest) < MAX_BATCH_BYTES ? this.#outbound.readingCompact(peers) : 0
-    this.#writer = compact > 0 ? this.#compact : this.#plain
-    this.#maxBytes = compact === peers.length ? MAX_COMPACT_BATCH_BYTES : MAX_BATCH_BYTES
-    const isSmall = compact > 0 && rest.length < HALF_WRITE_BYTES / 32
+    const isCompact = joinedLength(head, rest) < MAX_BATCH_BYTES
+    this.#writer = isCompact ? this.#compact : this.#plain
+    this.#maxBytes = isCompact ? MAX_COMPACT_BATCH_BYTES : MAX_BATCH_BYTES
+    const isSmall = isCompact && rest.length < HALF_WRITE_BYTES / 32
     this.#maxWireBytes = isSmall ? HALF_WRITE_BYTES : MAX_BATCH_BYTES
   }
 
   /** Lets later publications share the stamp of the one just added, unless its batch has left. */
   beginRun(_route: Route, { topic }: Publication, version: number): void {
-    if (this.#targets !== undefined) this.#run = { topic, version, readable: undefined }
+    if (this.#targets !== undefined) this.#run = { topic, version }
   }
 
   /**
@@ -148,9 +142,8 @@ export class DirectWay implements Way, WaySender<Route> {
     const run = this.#run
     if (run?.version !== version || run.topic !== publication.topic || route.linked !== this.#targets) return false
     if (!this.#fits(publication)) return false
-    run.readable ??= this.#outbound.support(route.linked.peers, RUNS_FEATURE)
-    if (run.readable) this.#append(route, publication, SAME_STAMP)
-    return run.readable
+    this.#append(route, publication, SAME_STAMP)
+    return true
   }
 
   #fits({ head, rest }: SplitMessage): boolean {
@@ -186,10 +179,7 @@ export class DirectWay implements Way, WaySender<Route> {
 
   /** Returns the number of local subscriptions reached. */
   #receive(link: Link, batch: Uint8Array): number {
-    const { compactFrames, arrivals, local, batchListeners } = this.#c
-    const heads = compactFrames.admit(link, batch)
-    let reached = arrivals.batch(DeliveryPath.link, link.peer, batch, local, heads)
-    for (const listener of batchListeners) reached += listener(link.peer, batch, heads)
-    return reached
+    const { compactFrames, arrivals, local } = this.#c
+    return arrivals.batch(DeliveryPath.link, link.peer, batch, local, compactFrames.admit(link, batch))
   }
 }

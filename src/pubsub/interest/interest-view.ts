@@ -1,5 +1,6 @@
 /** Tracks remote subscriptions by following the membership view. */
 
+import { isAway } from '../../links/core/peer-state.ts'
 import type { Reconnections } from '../../links/resumption/reconnections.ts'
 import type { Departure, Member } from '../../membership/core/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
@@ -19,8 +20,6 @@ import { isWitnessed } from '../core/witness.ts'
 
 export const SUBSCRIPTION_PREFIX = 'subscription/'
 export const CHANNELS_KEY = 'subscription-channels'
-/** Announced by every node that dispatches its publications to queue groups. */
-export const QUEUES_KEY = 'queue-groups'
 /** Lists the queue groups that collect publications while they have no member. */
 export const VACANCIES_KEY = 'queue-vacancies'
 
@@ -78,8 +77,7 @@ export class InterestView {
   readonly #clock: SteadyClock
   /** The incarnation of each peer in `reliable`. */
   readonly #incarnations = new Map<string, number>()
-  /** The incarnation of each absent peer. */
-  readonly #absent = new Map<string, number>()
+  readonly #absent = new Set<string>()
   /** The patterns that the access rules have allowed, by peer and entry key. It includes queue members. */
   readonly #allowed = new Map<string, Map<string, string>>()
   readonly #reconnections: Reconnections | undefined
@@ -98,8 +96,8 @@ export class InterestView {
     reconnections?: Reconnections
   ) {
     this.#reconnections = reconnections
-    this.#unwatch = reconnections?.subscribe(({ kind, peer }) => {
-      if (kind === 'peer-reconnecting' || !this.isAbsent(peer)) return
+    this.#unwatch = reconnections?.onChange(({ peer, state }) => {
+      if (isAway(state) || !this.isAbsent(peer)) return
       this.#endAbsence(peer)
       this.#notify((listener) => listener.changed?.())
     })
@@ -134,9 +132,9 @@ export class InterestView {
   /** Rechecks all announcements after the access rules change. */
   #review(): void {
     const forbidden = [...this.#allowed.keys()].filter(
-      (peer) => this.#reconnections?.isAway(peer) && this.#disallow(peer)
+      (peer) => isAway(this.#reconnections?.stateOf(peer) ?? 'up') && this.#disallow(peer)
     )
-    for (const peer of this.#absent.keys()) {
+    for (const peer of this.#absent) {
       for (const table of [this.table, this.reliable])
         table.restrict(peer, (pattern) => this.#admission.reads(peer, pattern))
       if (!this.reliable.has(peer)) this.#notify((listener) => listener.unwanted?.(peer))
@@ -180,7 +178,7 @@ export class InterestView {
   /** The peer's link has waited for the failure timeout. Other nodes may still vouch for the peer. */
   overdue(peer: string): void {
     if (!this.knows(peer) || this.isAbsent(peer)) return
-    this.#absent.set(peer, this.incarnationOf(peer)!)
+    this.#absent.add(peer)
     this.#absenceChanged(peer)
   }
 
@@ -243,8 +241,8 @@ export class InterestView {
   #up(member: Member): void {
     const { peer, incarnation } = member.record
     if (peer === this.#membership.self.peer) return
-    const isResuming = this.#absent.get(peer) === incarnation
-    if (!isResuming && this.isAbsent(peer)) this.#endAbsence(peer)
+    // The links have already ended the absence of a peer that returns with a new incarnation.
+    const isResuming = this.isAbsent(peer)
     // A resuming peer's announcements stay while they arrive again, with tombstones for those that it has withdrawn.
     if (!isResuming) this.table.removePeer(peer)
     if (isResuming || this.#incarnations.get(peer) === incarnation) this.#notify((listener) => listener.back?.(peer))
@@ -264,7 +262,7 @@ export class InterestView {
     const { peer, incarnation } = member.record
     const mayReturn = reason === 'dead' || reason === 'evicted'
     const wasAbsent = this.#absent.delete(peer)
-    if (reason === 'dead' && this.#reconnections?.isReconnecting(peer)) this.#absent.set(peer, incarnation)
+    if (reason === 'dead' && this.#reconnections?.isReconnecting(peer)) this.#absent.add(peer)
     this.#peers.delete(peer)
     this.#notify((listener) => listener.leaving?.(peer, incarnation, reason !== 'left'))
     this.reliable.generation++
@@ -297,13 +295,14 @@ export class InterestView {
           this.#notify((listener) => listener.queueVacancy?.(peer, vacancy))
     } else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
     else {
-      const entry = readInterest(value)
-      const allowed = entry !== undefined && this.#admission.reads(peer, entry.pattern)
-      if (allowed) this.#allowed.set(peer, (this.#allowed.get(peer) ?? new Map()).set(key, entry.pattern))
+      const member = readQueueInterest(value)
+      const entry = member === undefined ? readInterest(value) : undefined
+      const pattern = (member ?? entry)?.pattern
+      const allowed = pattern !== undefined && this.#admission.reads(peer, pattern)
+      if (allowed) this.#allowed.set(peer, (this.#allowed.get(peer) ?? new Map()).set(key, pattern))
       else this.#allowed.get(peer)?.delete(key)
-      const member = allowed ? readQueueInterest(value) : undefined
-      this.#notify((listener) => listener.queueMember?.(peer, key, member))
-      this.#want(peer, key, allowed && member === undefined ? entry : undefined)
+      this.#notify((listener) => listener.queueMember?.(peer, key, allowed ? member : undefined))
+      this.#want(peer, key, allowed ? entry : undefined)
     }
     return true
   }

@@ -11,7 +11,7 @@ import {
   encodeTimedListing,
   listingSignatureInput
 } from '../../../protocols/subscriber-listings/codec.ts'
-import { LISTING_BUCKETS, LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
+import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
 import type { ListingId, SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
@@ -32,11 +32,9 @@ export interface ListingExchangeComponents extends PubSubComponents {
 export const LISTING_LIFETIME_MS = 30 * 60_000
 /** How long a node waits for its neighbours to confirm a flood. Anti-entropy serves those that do not. */
 const FLOOD_TIMEOUT_MS = 3_000
-/** How long a peer that lacks the protocol is left alone. It may restart with a newer release. */
+/** How long a peer that lacks the protocol, such as a minimal client, is left alone. */
 const UNSUPPORTED_MS = 60_000
 const MAX_UNSUPPORTED = 1_024
-/** Follows the fingerprints of a summary. Older releases ignore it. */
-const READS_TIMED = 1
 const EMPTY = new Uint8Array(0)
 
 /**
@@ -85,7 +83,7 @@ export class ListingExchange {
     const neighbours = this.#neighbours()
     const peer = neighbours[Math.floor(rng.random() * neighbours.length)]
     if (peer === undefined) synced()
-    else this.send(peer, LISTING_FRAME.summary, encodeListingSummary([...this.table.summary, READS_TIMED]), false)
+    else this.send(peer, LISTING_FRAME.summary, encodeListingSummary(this.table.summary), false)
   }
 
   #neighbours(): string[] {
@@ -108,7 +106,7 @@ export class ListingExchange {
   frame(link: Link, kind: number, body: Uint8Array): void {
     if (kind === LISTING_FRAME.summary) void this.#answer(link, decodeListingSummary(body))
     else if (kind === LISTING_FRAME.confirm) this.#confirmed(keyOf(decodeListingId(body)), link.peer)
-    else if (kind === LISTING_FRAME.flood || kind === LISTING_FRAME.listing || kind === LISTING_FRAME.timedListing) {
+    else if (kind === LISTING_FRAME.flood || kind === LISTING_FRAME.listing) {
       const { length } = body
       const { listing, remaining } = this.#decode(kind, body)
       const until = this.#c.clock.monotonic() + Math.min(remaining, LISTING_LIFETIME_MS)
@@ -122,13 +120,10 @@ export class ListingExchange {
     } else throw new MeshError('ERR_PROTOCOL', `Unknown subscriber listing frame kind ${kind}.`)
   }
 
-  /** A flood is new, whatever the clock of its origin shows. The end of an answer has no listing. */
+  /** A flood has its whole lifetime left. The end of an answer has no listing. */
   #decode(kind: number, body: Uint8Array): { listing?: SignedListing; remaining: number } {
-    if (kind === LISTING_FRAME.timedListing) return decodeTimedListing(body)
     if (kind === LISTING_FRAME.flood) return { listing: decodeListing(body), remaining: LISTING_LIFETIME_MS }
-    if (body.length === 0) return { remaining: 0 }
-    const listing = decodeListing(body)
-    return { listing, remaining: listing.expires - this.#c.clock.now() }
+    return body.length === 0 ? { remaining: 0 } : decodeTimedListing(body)
   }
 
   async #receive(link: Link, listing: SignedListing, until: number, isFlood: boolean): Promise<void> {
@@ -157,12 +152,9 @@ export class ListingExchange {
     if (this.#answering.has(link.peer)) return
     this.#answering.add(link.peer)
     try {
-      const isTimed = summary.length > LISTING_BUCKETS
-      const kind = isTimed ? LISTING_FRAME.timedListing : LISTING_FRAME.listing
       for (const listing of this.table.differing(summary)) {
         const remaining = Math.max(0, Math.floor(listing.until - this.#c.clock.monotonic()))
-        const body = isTimed ? encodeTimedListing({ remaining, listing }) : listing.blob
-        if (!link.send(kind, body, true)) await link.drained()
+        if (!link.send(LISTING_FRAME.listing, encodeTimedListing({ remaining, listing }), true)) await link.drained()
       }
       link.send(LISTING_FRAME.listing, EMPTY, true)
     } catch (error) {

@@ -78,8 +78,7 @@ export class OwnListing {
     this.#listed = patterns
     this.#listedAt = clock.monotonic()
     this.#location = this.#currentLocation()
-    const expires = Math.floor(clock.now()) + LISTING_LIFETIME_MS
-    const signed = encodeListing({ ...membership.self, version: ++this.#version, expires, patterns })
+    const signed = encodeListing({ ...membership.self, version: ++this.#version, patterns })
     return decodeListing(sealListing(signed, await host.sign(listingSignatureInput(signed))))
   }
 }

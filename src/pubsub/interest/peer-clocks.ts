@@ -55,7 +55,7 @@ export class PeerClocks implements PeerListener {
     this.#c = components
   }
 
-  /** Calls the listener once, possibly synchronously. A peer that sends steady times also answers queries. */
+  /** Calls the listener once, possibly synchronously. */
   locate(peer: string, moment: number, listener: ClockListener): void {
     const { self, clock, steady } = this.#c
     const startedAt = clock.monotonic()

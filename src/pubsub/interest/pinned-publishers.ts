@@ -67,7 +67,7 @@ export class PinnedPublishers {
   }
 
   /**
-   * Handles a broadcast that matches the pattern. A publisher of an older release reads no listings, but its full view
+   * Handles a broadcast that matches the pattern. The publisher has failed to pin or dial this node, but its full view
    * admits a connected peer in place of an unconnected one.
    */
   discovered(peer: string, pattern: string): void {

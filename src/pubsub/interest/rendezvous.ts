@@ -43,7 +43,7 @@ export class Rendezvous implements LinkHandler {
   readonly protocol = LISTINGS
   readonly lanes = ['normal'] as const
   readonly upkeep = true
-  readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing, LISTING_FRAME.timedListing])
+  readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing])
   /** Whether some node's view has been full. */
   active = false
   readonly #c: RendezvousComponents
@@ -150,7 +150,7 @@ export class Rendezvous implements LinkHandler {
     this.#listen(pattern, 'release')
   }
 
-  /** Broadcasts reveal the publishers that read no listings. */
+  /** Broadcasts reveal the publishers that have no room for this node in their view, or cannot dial it. */
   #listen(pattern: string, change: 'need' | 'release'): void {
     const channel = this.active ? channelOfPattern(pattern) : undefined
     if (channel !== undefined) this.#c.channels()[change](channel)

@@ -60,7 +60,7 @@ export class CursorStore {
     for await (const [key, bytes] of this.#store.entries(below)) {
       const position = new ByteReader(bytes)
       const at = { epoch: position.number(), sequence: position.number() }
-      // Earlier versions wrote fewer fields.
+      // Earlier releases wrote fewer fields.
       const aliveAt = position.left > 0 ? position.number() : undefined
       const history = position.left > 0 ? readHistory(position) : undefined
       const range = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
@@ -97,7 +97,7 @@ export class CursorStore {
     const { epoch, sequence, history, hole, stake, head = 0, finished } = checkpoint
     const writer = new ByteWriter(64).number(epoch).number(sequence).number(aliveAt)
     writeHistory(writer, history ?? [])
-    // An empty hole at the position has no effect, also on a release that reads no further.
+    // An empty range stands for no hole.
     writer.number(hole?.after ?? sequence).number(hole?.to ?? sequence)
     if (stake !== undefined) writeFinished(writer.number(STAKES.indexOf(stake)).number(head), finished)
     return { key: `${this.#key}/${publisher}`, value: writer.finish() }
@@ -120,7 +120,7 @@ export class CursorStore {
   }
 }
 
-/** Ends a cursor's record: `to`, and the distance of each open entry from the previous one. Release 0.2.0 ignores it. */
+/** Ends a cursor's record: `to`, and the distance of each open entry from the previous one. */
 export function writeFinished(writer: ByteWriter, finished: Finished | undefined): void {
   if (finished === undefined) return
   const { to, open } = finished

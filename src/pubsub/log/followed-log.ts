@@ -134,11 +134,12 @@ export class FollowedLog {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#source = source
+    const { ask, steady, capacity, isFeed } = this.#c
     const created = this.#c.created(this)
-    if (created !== undefined) this.#c.ask(source, this.reader.presentCreation(created, this.#c.steady.now()))
+    const creation = created === undefined ? undefined : steady.creationOf(created)
     // A gap repair may read stream replicas, which have no history.
-    if (this.#c.isFeed) this.#c.ask(source, this.reader.presentHistory())
-    this.#c.ask(source, this.#addressed(this.reader.open(this.#c.capacity())))
+    const history = isFeed ? this.reader.history : undefined
+    ask(source, this.#addressed({ ...this.reader.open(capacity()), history, creation }))
   }
 
   /** An empty `publisher` field requests the peer's own log. */
@@ -234,9 +235,6 @@ export class FollowedLog {
       else this.#retry()
     } else if (foreign && (frame.epoch !== received?.epoch || frame.after !== received.sequence)) {
       this.#source = undefined
-    } else if (this.#c.isFeed && !foreign && frame.history === undefined) {
-      // The publisher runs version 0.1.0. After its upgrade, these entries count as run 0.
-      this.#take({ ...frame, history: [{ run: 0, sequence: frame.last }] })
     } else this.#take(frame)
   }
 

@@ -17,8 +17,8 @@ export interface LogGap {
   to: number | undefined
   /** When the stream was last complete, in steady time. A newer subscription gets nothing from before its creation. */
   known?: number
-  /** Starts at the creation if `known` is earlier, or else at this time of the publisher's clock, and not at `after`. */
-  since?: number
+  /** Starts at the subscription's creation or at this time of the publisher's clock, and not at `after`. */
+  since?: number | 'creation'
   /** Leaves out what the stream has delivered: the topics of each pattern, above that sequence number. */
   except?: readonly { pattern: string; above: number }[]
   /** Called if peers hold only entries above this sequence number. */
@@ -61,7 +61,8 @@ export class GapRepair {
     this.pattern = subscription.pattern
     this.at = gap.after
     const { since, known = Number.POSITIVE_INFINITY } = gap
-    const begin = { beginning: since === undefined ? 'position' : 'time', value: since ?? gap.after } as const
+    const value = since === 'creation' ? 0 : (since ?? gap.after)
+    const begin = { beginning: since === undefined ? 'position' : 'time', value } as const
     const at = since === undefined ? { epoch: gap.logId, sequence: gap.after } : undefined
     this.log = register((id) => {
       const reader = new LogReader(id, gap.publisher, this.pattern, begin, at)
@@ -75,7 +76,7 @@ export class GapRepair {
           if (hasLater) gap.heldAbove?.(to)
         },
         missed: (_log, reason, messages) => subscription.gap(gap.publisher, reason, messages),
-        created: () => (subscription.created > known ? subscription.created : undefined),
+        created: () => (since === 'creation' || subscription.created > known ? subscription.created : undefined),
         isFeed: false,
         exhausted: () => {
           if (gap.to === undefined) this.#end()

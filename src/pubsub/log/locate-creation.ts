@@ -1,15 +1,10 @@
 /** Finds the position that a log had when a peer created a subscription. */
 
+import type { Creation } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { PeerClocks } from '../interest/peer-clocks.ts'
 import { cutAfter, type LogCut } from './core/log-timeline.ts'
 import type { ReadableLog } from './types.ts'
-
-/** A subscription's creation in its node's steady time, and its age when that node sent the fetch. */
-export interface Creation {
-  readonly time: number
-  readonly age: number
-}
 
 export interface CreationClocks {
   clock: Clock

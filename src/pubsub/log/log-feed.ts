@@ -167,7 +167,7 @@ export class LogFeed {
   }
 
   #log(publisher: string, at: LogCheckpoint | undefined): FollowedLog {
-    const begin = beginningWith(publisher, this.#from, this.#c.steady.toWall(this.#created), this.#established)
+    const begin = beginningWith(publisher, this.#from, this.#established)
     const log = this.#c.register((id) => {
       const reader = new LogReader(id, publisher, this.pattern, begin, at)
       return new FollowedLog(reader, this.#logComponents)
@@ -198,14 +198,12 @@ export class LogFeed {
   /** Asks a peer for publishers that came and went while this subscription was closed. */
   #discover(peer: string): void {
     const { ask, steady } = this.#c
-    const { kind } = this.#from
+    const { kind, value } = this.#from
     if (!this.#isResumed || kind === 'sequence') return
     const { reader } = this.#logs.get(peer)!
     this.#asked.add(peer)
-    // No reader has the ID 0, so this closes none.
-    if (kind !== 'time') ask(peer, { ...reader.presentCreation(this.#created, steady.now()), reader: 0 })
-    const since = kind === 'time' ? this.#from.value : steady.toWall(this.#created)
-    ask(peer, { ...reader.digest(), publisher: ANY_PUBLISHER, value: since })
+    const since = kind === 'time' ? { value } : { value: 0, creation: steady.creationOf(this.#created) }
+    ask(peer, { ...reader.digest(), publisher: ANY_PUBLISHER, ...since })
   }
 
   departedSince(since: number): DepartedLog[] {
@@ -228,7 +226,7 @@ export class LogFeed {
   down(peer: string, reason: Departure = 'dead', witnessed = false): void {
     this.#asked.delete(peer)
     const own = this.#logs.get(peer)
-    own?.reader.fixStart(this.#c.steady.toWall(this.#created))
+    own?.reader.fixStart()
     if (own?.isLive) {
       const { reader } = own
       const isCurrent = reader.unfetched === 0 || reader.stake === 'unmatched'

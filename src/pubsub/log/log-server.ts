@@ -1,12 +1,12 @@
 /** Serves fetch requests from this node's publication log and its replicas of other logs. */
 
-import { FRAME, MAX_HISTORY_RUNS } from '../../../protocols/publish-subscribe/constants.ts'
-import { EntriesWriter, markEntries, parseHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
-import type { Fetch, LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
+import { MAX_HISTORY_RUNS } from '../../../protocols/publish-subscribe/constants.ts'
+import { EntriesWriter } from '../../../protocols/publish-subscribe/log-codec.ts'
+import type { Creation, Fetch, LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
 import { commonPrefix, headOf } from './core/log-history.ts'
 import { followsCut, type LogCut } from './core/log-timeline.ts'
-import { type Creation, type CreationClocks, locateCreation } from './locate-creation.ts'
+import { type CreationClocks, locateCreation } from './locate-creation.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { UnloggedEntries } from './unlogged-entries.ts'
 
@@ -16,8 +16,8 @@ export interface LogServerComponents extends CreationClocks {
   replica(publisher: string, pattern: string, logId: number): ReadableLog | undefined
   /** Whether the peer may receive matching entries. The log's length is never restricted. */
   reads(peer: string, pattern: string): boolean
-  /** Returns false if the link is full. `pump` is called when it drains. */
-  send(peer: string, kind: number, body: Uint8Array): boolean
+  /** Sends an `entries` frame. Returns false if the link is full. `pump` is called when it drains. */
+  send(peer: string, body: Uint8Array): boolean
   unreadable(peer: string, error: unknown): void
   /** Tells a reader of matching publications that are not in the log. `messages` is 0 if their number is unknown. */
   missed(peer: string, reader: number, reason: 'unlogged' | 'retention', messages: number): void
@@ -34,8 +34,6 @@ interface Reader {
   readonly peer: string
   readonly fetch: Fetch
   readonly log: ReadableLog
-  /** The reader sent a history, so it understands `markedEntries`. */
-  readonly marked: boolean
   /** The next frame tells it that the log was restored. */
   diverged: boolean
   /** How many runs the next frame lists. After the first frame, only the newest run changes. */
@@ -70,13 +68,6 @@ interface Reader {
   frame: { body: Uint8Array; to: number } | undefined
 }
 
-/** What a peer has sent ahead of the fetch that opens a reader. */
-interface Preamble {
-  readonly reader: number
-  readonly history?: LogHistory
-  readonly creation?: Creation
-}
-
 /** A `publish()` that waits until these readers have been sent its message. */
 interface Watch {
   readonly sequence: number
@@ -89,13 +80,12 @@ const FRAME_BYTES = 65_536
 /** After this many non-matching entries, an empty frame advances the reader's cursor. */
 const MAX_SKIPPED_ENTRIES = 1_024
 /** The response for an unknown reader, which makes the subscriber reopen it. */
-const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0 }
+const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0, diverged: false }
 
 /** Each reader advances on its own credit and never slows the publisher. */
 export class LogServer {
   readonly #c: LogServerComponents
   readonly #readers = new Map<string, Map<number, Reader>>()
-  readonly #preambles = new Map<string, Preamble>()
   readonly #unlogged = new UnloggedEntries()
   readonly #watches = new Set<Watch>()
 
@@ -104,23 +94,11 @@ export class LogServer {
   }
 
   fetch(peer: string, fetch: Fetch): void {
-    const readers = this.#readers.get(peer)
-    const known = readers?.get(fetch.reader)
-    const preamble = this.takePreamble(peer, fetch.reader)
-    if (fetch.turn === 0 && fetch.beginning === 'position')
-      this.#preambles.set(peer, { ...preamble, history: parseHistory(fetch.pattern) })
-    else if (fetch.turn === 0 && fetch.beginning === 'time')
-      this.#preambles.set(peer, { reader: fetch.reader, creation: { time: fetch.value, age: fetch.epoch } })
+    const known = this.#readers.get(peer)?.get(fetch.reader)
     if (fetch.turn === 0) this.#drop(known)
-    else if (fetch.beginning !== 'more') this.#open(peer, fetch, known, preamble)
+    else if (fetch.beginning !== 'more') this.#open(peer, fetch, known)
     else if (known?.fetch.turn === fetch.turn) this.#renew(known, fetch)
-    else this.#c.send(peer, FRAME.entries, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
-  }
-
-  takePreamble(peer: string, reader: number): Preamble {
-    const latest = this.#preambles.get(peer)
-    this.#preambles.delete(peer)
-    return latest?.reader === reader ? latest : { reader }
+    else this.#c.send(peer, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
   }
 
   #renew(reader: Reader, { messages, bytes, value }: Fetch): void {
@@ -132,16 +110,14 @@ export class LogServer {
     this.#serve(reader)
   }
 
-  #open(peer: string, asked: Fetch, known: Reader | undefined, { history, creation }: Preamble): void {
-    const byTime = asked.beginning === 'time'
-    // The creation replaces the time by the peer's wall clock.
-    const fetch = byTime && creation ? { ...asked, value: 0 } : asked
+  #open(peer: string, fetch: Fetch, known: Reader | undefined): void {
+    const { history: seen = [], creation } = fetch
+    const byTime = fetch.beginning === 'time'
     const log = fetch.publisher === '' ? this.#c.own : this.#c.replica(fetch.publisher, fetch.pattern, fetch.epoch)
     const digest = fetch.beginning === 'digest'
     if (!digest) this.#drop(known)
     if (log === undefined) return
     const end = fetch.beginning === 'now' ? log.end() : undefined
-    const seen = history ?? []
     const agreed = agreedPrefix(fetch, log, seen)
     const isOwn = log === this.#c.own
     // A replica of another history is of no use to the reader.
@@ -150,7 +126,6 @@ export class LogServer {
     const at = typeof end === 'number' ? end : beginningOf(fetch, log, diverged ? agreed : undefined)
     const { messages, bytes } = fetch
     const reader: Reader = {
-      marked: history !== undefined && log.history !== undefined,
       diverged,
       runs: MAX_HISTORY_RUNS,
       peer,
@@ -174,7 +149,7 @@ export class LogServer {
       frame: undefined
     }
     if (digest) {
-      this.#c.send(peer, FRAME.entries, this.#finish(reader, new EntriesWriter(at), at))
+      this.#c.send(peer, this.#finish(reader, new EntriesWriter(at), at))
       return
     }
     const readers = this.#readers.get(peer) ?? new Map<number, Reader>()
@@ -316,27 +291,24 @@ export class LogServer {
   #queueFrame(reader: Reader, writer: EntriesWriter, to: number): void {
     if (reader.startsByTime) this.#reportEvicted(reader)
     reader.startsByTime = false
-    const body = this.#finish(reader, writer, to)
-    const { marked, log, runs, diverged } = reader
-    reader.frame = { body: marked ? markEntries(log.history!.slice(-runs), diverged, body) : body, to }
-    reader.stated = log.last
+    reader.frame = { body: this.#finish(reader, writer, to), to }
+    reader.stated = reader.log.last
     reader.runs = 1
     reader.diverged = false
     reader.sentThrough = to
     reader.owed = false
   }
 
-  #finish(
-    { fetch: { reader, turn }, log: { logId, first, last } }: Reader,
-    writer: EntriesWriter,
-    to: number
-  ): Uint8Array {
-    return writer.finish({ reader, turn, epoch: logId, first, last, to })
+  #finish({ fetch, log, runs, diverged }: Reader, writer: EntriesWriter, to: number): Uint8Array {
+    const { reader, turn } = fetch
+    const { logId: epoch, first, last } = log
+    const history = fetch.history && log.history?.slice(-runs)
+    return writer.finish({ reader, turn, epoch, first, last, to, history, diverged })
   }
 
   #flush(reader: Reader): boolean {
     if (reader.frame === undefined) return true
-    if (!this.#c.send(reader.peer, reader.marked ? FRAME.markedEntries : FRAME.entries, reader.frame.body)) return false
+    if (!this.#c.send(reader.peer, reader.frame.body)) return false
     reader.written = reader.frame.to
     reader.frame = undefined
     for (const watch of this.#watches) check(watch, reader)
@@ -400,7 +372,6 @@ export class LogServer {
 
   /** Drops the peer's readers after a link failure. The peer will reopen them. */
   forget(peer: string): void {
-    this.#preambles.delete(peer)
     for (const reader of [...(this.#readers.get(peer)?.values() ?? [])]) this.#drop(reader)
   }
 

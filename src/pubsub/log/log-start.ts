@@ -32,14 +32,13 @@ export function startsAtCreation(publisher: string, from: LogStart): boolean {
 
 /**
  * The start position for a publisher without a cursor. One that is discovered `late` is read from the subscription's
- * creation. Only older releases use the wall-clock time `created` to find it.
+ * creation, which the fetch states beside the time 0.
  */
 export function beginningWith(
   publisher: string,
   from: LogStart,
-  created: number,
   late: boolean
 ): { beginning: StartPosition; value: number } {
   if (!startsAtCreation(publisher, from)) return { beginning: from.kind, value: from.value }
-  return late ? { beginning: 'time', value: created } : { beginning: 'now', value: 0 }
+  return late ? { beginning: 'time', value: 0 } : { beginning: 'now', value: 0 }
 }

@@ -6,12 +6,11 @@ import {
   decodeDeparted,
   decodeEntries,
   decodeFetch,
-  decodeMarkedEntries,
   encodeDeparted,
   encodeFetch
 } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
-import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
+import { encodeMissed, type Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Link } from '../../links/types.ts'
 import type { Publication } from '../common/publication.ts'
@@ -39,8 +38,7 @@ export class LogWay implements Way, WaySender<string> {
   readonly name = 'log'
   readonly senders = [this]
   readonly frames: FrameHandlers = {
-    [FRAME.entries]: ({ peer }, body) => this.#entries(peer, FRAME.entries, body),
-    [FRAME.markedEntries]: ({ peer }, body) => this.#entries(peer, FRAME.markedEntries, body),
+    [FRAME.entries]: ({ peer }, body) => this.client.entries(peer, decodeEntries(body)),
     [FRAME.departed]: ({ peer }, body) => this.client.discovered(peer, decodeDeparted(body))
   }
   readonly controlFrames: FrameHandlers = { [FRAME.fetch]: ({ peer }, body) => this.#fetch(peer, body) }
@@ -87,13 +85,14 @@ export class LogWay implements Way, WaySender<string> {
       own: this.log,
       replica: (publisher, pattern, logId) =>
         components.streamed(publisher, pattern, logId) ?? this.client.replica(publisher, pattern),
-      send: (peer, kind, body) => (peer === self ? this.#deliverLocally(kind, body) : outbound.offer(peer, kind, body)),
+      send: (peer, body) => (peer === self ? this.#deliverLocally(body) : outbound.offer(peer, FRAME.entries, body)),
       unreadable: (peer, error) =>
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
       missed: (peer, reader, reason, messages) => {
         const notice = { reason, messages, reader, queue: '', publisher: '', topics: [] }
         if (peer === self) this.missed(peer, notice)
-        else components.sendMissed(peer, notice)
+        // A reader can open before its node is in the view.
+        else outbound.signal(peer, FRAME.missed, encodeMissed(notice))
       },
       mayBeForgotten: (created) => Math.max(created, this.log.logId) < clock.now() - 2 * limits.retention.age,
       readers: limits.readers,
@@ -147,22 +146,21 @@ export class LogWay implements Way, WaySender<string> {
   }
 
   /** Delivers a frame to this node asynchronously, as a link would. */
-  #deliverLocally(kind: number, body: Uint8Array): boolean {
-    this.#c.clock.endOfIteration(() => this.#entries(this.#c.self, kind, body))
+  #deliverLocally(body: Uint8Array): boolean {
+    this.#c.clock.endOfIteration(() => this.client.entries(this.#c.self, decodeEntries(body)))
     return true
   }
 
   /** Throws `ERR_MALFORMED` or `ERR_INVALID_TOPIC`. */
   #fetch(peer: string, body: Uint8Array): void {
     const fetch = decodeFetch(body)
-    if (fetch.turn !== 0) validatePattern(fetch.pattern)
-    if (fetch.turn !== 0 && fetch.publisher === ANY_PUBLISHER) this.#listDeparted(peer, fetch)
+    validatePattern(fetch.pattern)
+    if (fetch.publisher === ANY_PUBLISHER) this.#listDeparted(peer, fetch)
     else this.server.fetch(peer, fetch)
   }
 
-  #listDeparted(peer: string, { reader, pattern, value }: Fetch): void {
+  #listDeparted(peer: string, { reader, pattern, value, creation }: Fetch): void {
     const { admission, outbound, clock, peerClocks } = this.#c
-    const creation = this.server.takePreamble(peer, 0).creation
     if (!admission.reads(peer, pattern) || this.client.departedSince(pattern, 0).length === 0) return
     const answer = (since: number): void => {
       const logs = this.client.departedSince(pattern, since)
@@ -173,10 +171,6 @@ export class LogWay implements Way, WaySender<string> {
     }
     if (creation !== undefined) peerClocks.locate(peer, creation.time, { located })
     else answer(value)
-  }
-
-  #entries(peer: string, kind: number, body: Uint8Array): void {
-    this.client.entries(peer, kind === FRAME.entries ? decodeEntries(body) : decodeMarkedEntries(body))
   }
 
   /** Handles a notice for one of this node's readers. */

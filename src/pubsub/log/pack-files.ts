@@ -11,7 +11,7 @@ import { decodePack, decodePackIndex, encodePack, encodePackIndex, type PackInde
 const INDEX = 'compacted'
 const PACK = /^(\d+)\.pack(?:\.new)?$/
 
-/** Invariant: a pack is durable before the index lists it. Releases without a compacted log ignore these files. */
+/** Invariant: a pack is durable before the index lists it. */
 export class PackFiles {
   readonly #disk: Disk
   readonly #report: StorageReport

@@ -143,7 +143,7 @@ export class PublicationLog implements ReadableLog {
       }
       const retention = this.#retention
       const compactor = new DiskCompactor({ clock, limits, owner: this, segments, retention, files, progressed })
-      await compactor.open(index, ({ topic, sequence, time }) => this.topics.note(topic, sequence, time))
+      await compactor.open(index, ({ topic, sequence }) => this.topics.note(topic, sequence))
       if (index !== undefined) this.#restoreHistory(index)
       this.#onDisk = compactor
       compactor.trim()
@@ -175,7 +175,7 @@ export class PublicationLog implements ReadableLog {
         if (this.last <= compactedThrough && index > compactedThrough) this.#retention.seal()
         // Entries that were deleted or damaged may have had any topic.
         if (index > this.last + 1) this.topics.unknownThrough = index - 1
-        this.topics.note(topic, index, time)
+        this.topics.note(topic, index)
         this.#time = Math.max(time, this.#time)
         this.#advance(run, index)
         this.#retention.add(index, this.#time, topic, HEADER_BYTES + payload.length)
@@ -211,7 +211,7 @@ export class PublicationLog implements ReadableLog {
     }
     const run = (this.#run ??= this.#c.newRun())
     this.#recent.push(sequence, time, topic, bytes, head)
-    this.topics.note(topic, sequence, time)
+    this.topics.note(topic, sequence)
     if (this.#records === undefined) {
       this.#advance(run, sequence)
       if (this.eager) this.#schedule()
@@ -308,25 +308,19 @@ export class PublicationLog implements ReadableLog {
   }
 
   /**
-   * Returns the entries in memory above `after` that were published at the wall-clock time `since` or later, unless
-   * none can match the pattern. `evictedTopic` is set if such entries may have matched and are no longer in memory.
+   * Returns the entries in memory above `after`, unless none can match the pattern. `evictedTopic` is set if such
+   * entries may have matched and are no longer in memory.
    */
-  recentSince(
-    pattern: string,
-    after: number,
-    since: number
-  ): { entries: LogEntry[]; evictedTopic?: string | undefined } {
-    if (!this.topics.mayMatch(pattern, after, this.#newest, since)) return { entries: [] }
+  recentSince(pattern: string, after: number): { entries: LogEntry[]; evictedTopic?: string | undefined } {
+    if (!this.topics.mayMatch(pattern, after, this.#newest)) return { entries: [] }
     const { base } = this.#recent
-    const all = this.#recent.between(Math.max(after, base), this.#newest, Number.POSITIVE_INFINITY)
-    const entries = all.filter(({ time }) => time >= since)
-    if (entries.length < all.length) return { entries }
-    if (this.durable) return { entries, evictedTopic: this.topics.find(pattern, after, base, since) }
+    const entries = this.#recent.between(Math.max(after, base), this.#newest, Number.POSITIVE_INFINITY)
+    if (this.durable) return { entries, evictedTopic: this.topics.find(pattern, after, base) }
     const lost = this.evicted.of(pattern)
     const older = this.#inMemory.log.packs
       .flatMap((pack) => this.#inMemory.read(pack))
-      .filter(({ sequence, time, topic }) => sequence > after && time >= since && matches(pattern, topic))
-    const evictedTopic = lost.through > after && lost.time >= since ? lost.topic : undefined
+      .filter(({ sequence, topic }) => sequence > after && matches(pattern, topic))
+    const evictedTopic = lost.through > after ? lost.topic : undefined
     return { entries: [...older.map(logEntryOf), ...entries], evictedTopic }
   }
 

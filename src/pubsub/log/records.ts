@@ -12,7 +12,7 @@ import type { Span } from './core/retention.ts'
 
 /**
  * Sharing starts once a write holds this many records. A node that publishes more slowly gains little from it, and
- * keeps a log that earlier releases can open.
+ * would lose several records with a damaged one.
  */
 const BURST_RECORDS = 256
 /** Bounds the records that are lost with a damaged one. */

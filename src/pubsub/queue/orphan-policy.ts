@@ -11,13 +11,11 @@ import type { WayContext } from '../way.ts'
  */
 export class OrphanPolicy {
   readonly #c: WayContext
-  readonly #isSupportedBy: (peer: string) => boolean
   /** Wall-clock ms, like incarnations. */
   readonly #endedAt: BoundedMap<string, number>
 
-  constructor(context: WayContext, isSupportedBy: (peer: string) => boolean) {
+  constructor(context: WayContext) {
     this.#c = context
-    this.#isSupportedBy = isSupportedBy
     this.#endedAt = new BoundedMap(context.limits.publishers)
   }
 
@@ -49,9 +47,7 @@ export class OrphanPolicy {
 
   isTakenBy(peer: string, publisher: string, topic: string): boolean {
     const { self, view } = this.#c
-    return (
-      peer === self || (this.#isSupportedBy(peer) && this.#trusts(self, publisher, topic, view.incarnationOf(peer)))
-    )
+    return peer === self || (view.knows(peer) && this.#trusts(self, publisher, topic, view.incarnationOf(peer)))
   }
 
   /** Attributes untrusted orphans to the sender. The member then reports them as malformed, because of their source. */

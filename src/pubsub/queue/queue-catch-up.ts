@@ -11,9 +11,9 @@ import type { QueueGroup } from './core/queue-group.ts'
 export interface RecentPublications {
   readonly newest: number
   readonly began: number
-  readonly topics: { find(pattern: string, after: number, to: number, since: number): string | undefined }
+  readonly topics: { find(pattern: string, after: number, to: number): string | undefined }
   cutAt(time: number): { after: number }
-  recentSince(pattern: string, after: number, since: number): { entries: LogEntry[]; evictedTopic?: string | undefined }
+  recentSince(pattern: string, after: number): { entries: LogEntry[]; evictedTopic?: string | undefined }
 }
 
 export interface QueueCatchUpPorts {
@@ -71,7 +71,7 @@ export class QueueCatchUp {
 
   /** Another node has reported a vacancy. Its member may only be cut off, and is then owed earlier publications too. */
   vacated(queue: string, pattern: string, served: readonly string[]): void {
-    const hasPublished = this.#log.topics.find(pattern, this.#log.began, this.#log.newest, 0) !== undefined
+    const hasPublished = this.#log.topics.find(pattern, this.#log.began, this.#log.newest) !== undefined
     if (hasPublished && !served.some((own) => covers(own, pattern))) this.#beginServing(queue, pattern, served)
   }
 
@@ -83,20 +83,13 @@ export class QueueCatchUp {
   /** `served` are the patterns that the group wanted before the member joined. */
   joined(group: QueueGroup, served: readonly string[], peer: string, member: QueueInterest): void {
     const { view, clock, steady, peerClocks } = this.#c
-    const { queue, pattern, since, created } = member
+    const { queue, pattern, created } = member
     const log = this.#log
     const isFirst = !served.some((own) => covers(own, pattern))
-    if (isFirst) {
-      this.#beginServing(queue, pattern, served)
-    }
+    if (isFirst) this.#beginServing(queue, pattern, served)
     const range = this.#unserved.get(queue)?.get(pattern)
-    const topic = range && log.topics.find(pattern, range.after, range.to, 0)
-    if (range === undefined || topic === undefined || since === undefined) return
-    if (created === undefined) {
-      // An older release announces only its wall-clock time.
-      if (isFirst && view.learnsLate(peer, steady.now() - (clock.now() - since))) this.#supply(member, range, 0, since)
-      return
-    }
+    const topic = range && log.topics.find(pattern, range.after, range.to)
+    if (range === undefined || topic === undefined || created === undefined) return
     const mayBeOwed = isFirst && view.mayBeLate(peer)
     const search = { group, holdsUntil: mayBeOwed ? clock.monotonic() + HOLD_MS : 0 }
     const sequenceAt = (time: number): number => Math.min(range.to, log.cutAt(time).after)
@@ -104,26 +97,23 @@ export class QueueCatchUp {
       this.#searches.delete(search)
       if (time === undefined && mayBeOwed) this.#reportLoss(member, range, topic, 'no-members')
       const isLate = time !== undefined && view.learnsLate(peer, steady.fromMonotonic(time))
-      this.#supply(member, range, isLate ? sequenceAt(time) : range.to, 0)
+      this.#supply(member, range, isLate ? sequenceAt(time) : range.to)
     }
     this.#searches.add(search)
     peerClocks.locate(peer, created, { sequenceAt, located })
   }
 
-  /** Supplies the part of the range above the sequence number `start` and from the wall-clock time `since` on. */
-  #supply(member: QueueInterest, range: Unserved, start: number, since: number): void {
-    const { self, codec } = this.#c
+  /** Supplies the part of the range above the sequence number `start`. */
+  #supply(member: QueueInterest, range: Unserved, start: number): void {
     const { queue, pattern } = member
     const after = Math.max(range.after, start)
     const { to } = range
     range.to = after
-    const mayMatch = this.#log.topics.find(pattern, after, to, since) !== undefined
-    const { entries = [], evictedTopic } = mayMatch ? this.#log.recentSince(pattern, after, since) : {}
+    const mayMatch = this.#log.topics.find(pattern, after, to) !== undefined
+    const { entries = [], evictedTopic } = mayMatch ? this.#log.recentSince(pattern, after) : {}
     if (evictedTopic !== undefined) this.#reportLoss(member, range, evictedTopic, 'retention')
-    // Groups read these from the replicated log.
-    const isReplicated = (bytes: Uint8Array): boolean => codec.header(bytes, self).guarantee?.replicated === true
-    const isOwed = ({ sequence, topic, bytes }: LogEntry): boolean =>
-      sequence <= to && matches(pattern, topic) && !wasServed(range, topic) && !isReplicated(bytes)
+    const isOwed = ({ sequence, topic }: LogEntry): boolean =>
+      sequence <= to && matches(pattern, topic) && !wasServed(range, topic)
     this.#ports.found(queue, entries.filter(isOwed))
   }
 

@@ -30,12 +30,11 @@ import { QueueCatchUp, type RecentPublications } from './queue-catch-up.ts'
 import { addLetter } from './queue-letters.ts'
 import { QueueLosses } from './queue-losses.ts'
 
-/** The members on this node, and what this node knows of the others. */
+/** The members on this node. */
 export interface LocalMembers {
   assigned(peer: string, assignment: QueueAssignment): void
   /** Returns false if no member takes the notice. */
   notify(notice: Missed): boolean
-  supports(peer: string, feature: 'redeliveries' | 'orphans' | 'assignees'): boolean
 }
 
 const TICK_MS = 500
@@ -97,7 +96,7 @@ export class QueueDispatcher implements WaySender<string> {
       lost: (queue, topic, reason) => this.lost({ queue, publisher: self, reason, messages: 0, topics: [[topic, 0]] })
     })
     this.#local = local
-    this.orphans = new OrphanPolicy(context, (peer) => local.supports(peer, 'orphans'))
+    this.orphans = new OrphanPolicy(context)
     // The members of a group may never read its backlog.
     this.blockTimeout = limits.queue.retention
     this.#routes = new TopicCache(limits.topics)
@@ -153,7 +152,7 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   /** Records a vacancy that another node announces. */
-  vacate(peer: string, [queue, pattern, until, ends]: AnnouncedVacancy): void {
+  vacate(peer: string, [queue, pattern, ends]: AnnouncedVacancy): void {
     const { clock, peerClocks } = this.#c
     if (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS) return
     const collect = (end: number | undefined): boolean => {
@@ -164,10 +163,7 @@ export class QueueDispatcher implements WaySender<string> {
       if (isNews) this.#catchUp.vacated(queue, pattern, wanted)
       return isNews
     }
-    if (ends === undefined) {
-      const remaining = until - clock.now()
-      if (remaining >= TICK_MS) collect(clock.monotonic() + remaining)
-    } else if (collect(undefined)) peerClocks.locate(peer, ends, { located: collect })
+    if (collect(undefined)) peerClocks.locate(peer, ends, { located: collect })
   }
 
   down(peer: string, incarnation: number, failed: boolean): void {
@@ -256,15 +252,12 @@ export class QueueDispatcher implements WaySender<string> {
     if (groups > 0 && publication.path === 'local' && this.#hasRemote(topic)) publication.path = 'direct'
   }
 
-  /** Leaves out the groups with a member of an older release, whose members all use `chosenFor`. */
   assignOrdered(topic: string): OrderedAssignment[] {
-    return [...this.#groups].flatMap(([queue, group]) => {
-      if (!this.#route(topic).includes(group)) return []
-      const candidates = group.candidatesFor(topic)
-      // An absent peer has no entries, but older releases are never absent.
-      if (!candidates.every(({ peer, isAbsent }) => isAbsent || this.#local.supports(peer, 'assignees'))) return []
-      return new OrderedAssignment(this.#c, queue, candidates, () => this.#touch(group))
-    })
+    return [...this.#groups]
+      .filter(([, group]) => this.#route(topic).includes(group))
+      .map(
+        ([queue, group]) => new OrderedAssignment(this.#c, queue, group.candidatesFor(topic), () => this.#touch(group))
+      )
   }
 
   /** Adds a dead letter to the backlog of one group. */
@@ -386,7 +379,7 @@ export class QueueDispatcher implements WaySender<string> {
     if (peer === this.#c.self) this.#local.assigned(peer, assignment)
     else {
       const { outbound } = this.#c
-      outbound.send([peer], FRAME.assign, encodeAssignment(assignment, this.#local.supports(peer, 'redeliveries')))
+      outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
       const link = outbound.linkTo(peer)
       if (link !== undefined && !this.#isTransferring(peer)) this.#transfers.set(link, link.progress.mark())
     }
@@ -429,19 +422,11 @@ export class QueueDispatcher implements WaySender<string> {
     const { clock, steady, membership } = this.#c
     this.#announcedLead = steady.fromMonotonic(0)
     this.#vacanciesChanged = false
-    const offset = clock.now() - clock.monotonic()
     const vacancies = [...this.#groups].flatMap(([queue, group]) =>
       group
         .vacancies()
         .filter(([, until]) => until > clock.monotonic())
-        .map(
-          ([pattern, until]): AnnouncedVacancy => [
-            queue,
-            pattern,
-            Math.floor(until + offset),
-            steady.fromMonotonic(until)
-          ]
-        )
+        .map(([pattern, until]): AnnouncedVacancy => [queue, pattern, steady.fromMonotonic(until)])
     )
     if (vacancies.length === 0 && !this.#isAnnouncing) return
     // If this fails, the node still collects, and the other nodes announce the same vacancies.

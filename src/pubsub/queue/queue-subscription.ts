@@ -108,29 +108,22 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     return this.#worker.unstarted
   }
 
-  assigned(peer: string, assignment: QueueAssignment, countsFailures: boolean, readsAdvice: boolean): void {
+  assigned(peer: string, assignment: QueueAssignment): void {
     this.counts.received += assignment.messages.length
-    this.#worker.assigned(peer, assignment, countsFailures, this.#c.clock.monotonic(), readsAdvice)
+    this.#worker.assigned(peer, assignment, this.#c.clock.monotonic())
     this.#serve()
   }
 
-  /** Offers a message that every member receives. Returns whether this member took it. */
-  offerShared(publisher: string, topic: string, bytes: Uint8Array, isCommitted = false): boolean {
-    if (!matches(this.pattern, topic) || this.#host.dispatcher.chosenFor(this.queue, topic, bytes) !== this.#member)
-      return false
-    return this.#take(publisher, topic, bytes, isCommitted)
-  }
-
-  #take(publisher: string, topic: string, bytes: Uint8Array, isCommitted: boolean): boolean {
+  /** Takes a totally ordered publication. */
+  #take(publisher: string, topic: string, bytes: Uint8Array): void {
     this.counts.received++
     if (this.full) {
       this.#drop(1, 'backlog-full')
       this.gap(publisher, 'backlog-full', 1)
-      return false
+      return
     }
-    this.#worker.add({ publisher, topic, bytes: new Uint8Array(bytes), tag: 0, redeliveries: 0, isCommitted })
+    this.#worker.add({ publisher, topic, bytes: new Uint8Array(bytes), tag: 0, redeliveries: 0, isCommitted: true })
     this.#serve()
-    return true
   }
 
   /** Takes a dead letter that cannot go through its publisher. */
@@ -151,9 +144,12 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   ): boolean {
     const { self, acknowledgements, outbound } = this.#c
     const [, member, token] = assignees.find(([queue]) => queue === this.queue) ?? []
-    if (token === undefined) this.offerShared(publisher, topic, bytes, true)
-    else if (member === this.#member && !this.isClosed) {
-      this.#take(publisher, topic, bytes, true)
+    if (token === undefined) {
+      // The publisher did not know the group, or had no room to name its member.
+      if (matches(this.pattern, topic) && this.#host.dispatcher.chosenFor(this.queue, topic, bytes) === this.#member)
+        this.#take(publisher, topic, bytes)
+    } else if (member === this.#member && !this.isClosed) {
+      this.#take(publisher, topic, bytes)
       if (publisher === self) acknowledgements.answer(self, token, 1)
       else outbound.acknowledge(publisher, token, 1)
     }

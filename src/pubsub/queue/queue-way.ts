@@ -2,9 +2,7 @@
 
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
-import { FRAME, QUEUE_GROUPS_SINCE, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
-import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { decodeAssignment, decodeReport, encodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
@@ -13,7 +11,7 @@ import type { Link } from '../../links/types.ts'
 import { deliveryOf } from '../common/options.ts'
 import { randomId } from '../common/random-id.ts'
 import type { Consumer, RemoteObstacle } from '../core/waits.ts'
-import { type PeerListener, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
+import { type PeerListener, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
 import type { ReceivedAssignment } from './core/queue-worker.ts'
 import type { RecentPublications } from './queue-catch-up.ts'
@@ -60,34 +58,29 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     this.#c = context
     this.dispatcher = new QueueDispatcher(context, log, this)
     this.senders = [this.dispatcher]
-    context.membership.set(QUEUES_KEY, QUEUE_GROUPS_VERSION)
   }
 
   subscribe(request: SubscribeRequest): Subscribed {
-    const { self, membership, rng, clock, stopped, batchListeners } = this.#c
+    const { self, membership, rng, stopped } = this.#c
     const { pattern, options } = request
     const member = randomId(rng)
-    const since = Math.floor(clock.now())
     const created = this.#c.steady.now()
     const key = `${SUBSCRIPTION_PREFIX}q${member.toString(36)}`
     const closed = (): void => {
       this.#members.delete(member)
       this.dispatcher.set(self, key, undefined)
       if (!stopped.aborted) membership.delete(key)
-      if (this.#members.size === 0) batchListeners.delete(this.#offerPlain)
       request.closed(subscription)
     }
     const subscription: QueueSubscription = new QueueSubscription(member, { ...request, closed }, this.#c, this)
     const { queue, acknowledges } = subscription
     this.#members.set(member, subscription)
-    batchListeners.add(this.#offerPlain)
     if (this.#isLeaving) subscription.drain()
     this.dispatcher.set(self, key, { pattern, queue, member, delivery: deliveryOf(options) })
     const announce = async (): Promise<void> => {
       const signal = AbortSignal.any([subscription.signal, stopped])
       signal.throwIfAborted()
-      // A publisher without queue groups reads this entry as a plain subscription.
-      const entry = { pattern, count: 1, linked: true, since, created, queue, member, acknowledges }
+      const entry = { pattern, created, queue, member, acknowledges }
       await membership.announced(membership.set(key, entry), { signal })
       signal.throwIfAborted()
     }
@@ -100,7 +93,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     // Handovers ignore credit, so they need a bound of their own.
     const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
     if (subscription !== undefined && hasCapacity) {
-      subscription.assigned(peer, assignment, this.supports(peer, 'failures'), this.supports(peer, 'advice'))
+      subscription.assigned(peer, assignment)
       return
     }
     const state = subscription === undefined ? 'closed' : 'draining'
@@ -110,11 +103,6 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
 
   consumers({ via, name }: RemoteObstacle): Consumer[] {
     return via === 'queue' ? [...this.#members.values().filter(({ queue }) => queue === name)] : []
-  }
-
-  supports(peer: string, feature: keyof typeof QUEUE_GROUPS_SINCE): boolean {
-    const version = this.#c.membership.member(peer)?.entries.get(QUEUES_KEY)?.value
-    return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_SINCE[feature])
   }
 
   /** Reports a loss to one at-least-once member on this node. Returns false if there is none that will read it. */
@@ -139,24 +127,6 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
       if (member === undefined) settled('dropped')
       else member.replay(publisher, topic, bytes, settled)
     })
-  }
-
-  /**
-   * Offers a plain batch to the members if its publisher does not support queue groups. Returns how many took a
-   * message.
-   */
-  readonly #offerPlain = (publisher: string, batch: Uint8Array, heads?: HeadTable): number => {
-    const known = this.#c.membership.member(publisher)
-    if (known === undefined || known.version === 0 || known.entries.has(QUEUES_KEY)) return 0
-    let reached = 0
-    readBatch(
-      batch,
-      (topic, bytes) => {
-        for (const member of this.#members.values()) if (member.offerShared(publisher, topic, bytes)) reached++
-      },
-      heads
-    )
-    return reached
   }
 
   linkWritable(): void {

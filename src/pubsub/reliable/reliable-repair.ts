@@ -100,10 +100,7 @@ export class ReliableRepair implements PeerListener {
         const gap = { publisher, logId: log, after: after(one), to, except }
         if (gap.after > 0) return this.#fetch(one, inbound, gap)
         const hadBroadcasts = broadcast !== undefined && one.created <= broadcast.receivedAt
-        const start = hadBroadcasts
-          ? { since: broadcast.time }
-          : { since: this.#c.steady.toWall(one.created), known: 0 }
-        return this.#fetch(one, inbound, { ...gap, ...start })
+        return this.#fetch(one, inbound, { ...gap, since: hadBroadcasts ? broadcast.time : 'creation' })
       })
       if ((await Promise.all(fetches)).some((end) => end < to)) return
       confirm()

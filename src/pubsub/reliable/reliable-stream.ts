@@ -1,7 +1,7 @@
 /** Drives the at-least-once stream to one peer: sending, probes and retransmission. */
 
 import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
-import { FRAME, LARGE_WINDOWS_FEATURE, MAX_WINDOW_GROWTH } from '../../../protocols/publish-subscribe/constants.ts'
+import { FRAME, MAX_WINDOW_GROWTH } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
 import { AdaptiveWindow, MinRoundTrip } from '../../base/core/flow/adaptive-window.ts'
 import { backoff } from '../../base/core/retry.ts'
@@ -193,10 +193,10 @@ export class ReliableStream {
 
   /** The window grows only while the receiver's subscriptions keep up. */
   #resize(consumed: number, keepsUp: boolean): void {
-    const { clock, links, outbound } = this.#components
+    const { clock, links } = this.#components
     const now = clock.monotonic()
     this.#window.consume(consumed, now, this.#roundTrip.update(links.roundTripTo(this.#peer), now))
-    if (keepsUp && this.#window.undersized && outbound.support([this.#peer], LARGE_WINDOWS_FEATURE)) this.#window.grow()
+    if (keepsUp && this.#window.undersized) this.#window.grow()
     this.#resized()
   }
 

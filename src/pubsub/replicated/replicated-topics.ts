@@ -2,7 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { TOPIC_CALLS } from '../../../protocols/replicated-topics/call-codec.ts'
-import { READER_KEY, TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
+import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import type { Call, Cursor, MemberCall, PositionRecord } from '../../../protocols/replicated-topics/messages.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { PagedClient } from '../../consensus/paged/paged-client.ts'
@@ -66,7 +66,6 @@ export class ReplicatedTopics {
     this.client = new TopicClient({ clock, leader, locator, emit })
     this.#watch = new IdleWatch(clock, this.client)
     this.publisher = new ReplicatedPublisher(context, this.client)
-    membership.set(READER_KEY, 1)
   }
 
   #leaderComponents(own: Replication['limits'], letterKept: Replication['letterKept']): LeaderComponents {

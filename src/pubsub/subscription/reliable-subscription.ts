@@ -404,7 +404,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     this.#components.emit({ kind: 'subscription-failing', owner, pattern, reason: 'failing', released: !isFailing })
   }
 
-  /** A publisher sends copies of replicated publications for the sake of older nodes. */
+  /** A publisher's log from a release up to 0.5.0 can have copies of replicated publications, which are skipped. */
   #read(item: Item & QueuedPublication): Message | MeshError | undefined {
     const message = this.filter.read(item)
     const failure = message === undefined ? this.filter.takeFailure() : undefined

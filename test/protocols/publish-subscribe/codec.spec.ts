@@ -75,8 +75,8 @@ describe('publish-subscribe codec', () => {
         const sync = { token, channel: rest.channel, number: subscribers }
         assert.deepEqual(codec.decodeSync(codec.encodeSync(sync)), sync)
         assert.deepEqual(codec.decodeRepair(codec.encodeRepair(repair)), repair)
-        const since = { ...repair, since: token }
-        assert.deepEqual(codec.decodeRepair(codec.encodeRepair(since)), since)
+        const joined = { ...repair, joined: token, earliest: subscribers }
+        assert.deepEqual(codec.decodeRepair(codec.encodeRepair(joined)), joined)
         assert.deepEqual(codec.decodeSkip(codec.encodeSkip({ ...repair, lost: 3 })), { ...repair, lost: 3 })
       })
     )

@@ -13,6 +13,10 @@ import type { StartPosition } from '../../../protocols/publish-subscribe/message
 const number = fc.maxSafeNat()
 const bytes = fc.uint8Array({ maxLength: 100 })
 const topic = fc.constantFrom('a', 'a.b', 'ü.b')
+const maybe = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined })
+const history = maybe(
+  fc.array(fc.record({ run: number, sequence: number }, { noNullPrototype: true }), { maxLength: 32 })
+)
 
 describe('the log codec', () => {
   it('round-trips every message', () => {
@@ -26,7 +30,9 @@ describe('the log codec', () => {
       epoch: number,
       value: number,
       messages: number,
-      bytes: number
+      bytes: number,
+      history,
+      creation: maybe(fc.record({ time: number, age: number }, { noNullPrototype: true }))
     }
     const fetch = fc.record(parts, { noNullPrototype: true })
     fc.assert(fc.property(fetch, (fetch) => assert.deepEqual(decodeFetch(encodeFetch(fetch)), fetch)))
@@ -35,19 +41,29 @@ describe('the log codec', () => {
       { noNullPrototype: true }
     )
     fc.assert(
-      fc.property(fc.uniqueArray(entry, { selector: ({ sequence }) => sequence }), (unsorted) => {
-        const entries = unsorted.sort((a, b) => a.sequence - b.sequence)
-        const writer = new EntriesWriter(5)
-        for (const one of entries) writer.add(one)
-        const head = { reader: 1, turn: 2, epoch: 3, first: 4, last: 2 ** 41, to: 2 ** 41 }
-        assert.deepEqual(decodeEntries(writer.finish(head)), { ...head, after: 5, entries })
-      })
+      fc.property(
+        fc.uniqueArray(entry, { selector: ({ sequence }) => sequence }),
+        history,
+        fc.boolean(),
+        (unsorted, history, diverged) => {
+          const entries = unsorted.sort((a, b) => a.sequence - b.sequence)
+          const writer = new EntriesWriter(5)
+          for (const one of entries) writer.add(one)
+          const head = { reader: 1, turn: 2, epoch: 3, first: 4, last: 2 ** 41, to: 2 ** 41, history, diverged }
+          assert.deepEqual(decodeEntries(writer.finish(head)), { ...head, after: 5, entries })
+        }
+      )
     )
     fc.assert(
-      fc.property(entry, ({ sequence, ...record }) => {
-        assert.deepEqual(decodeRecord(sequence, encodeRecord(record)), { sequence, ...record })
+      fc.property(entry, number, ({ sequence, ...record }, run) => {
+        assert.deepEqual(decodeRecord(sequence, encodeRecord({ ...record, run })), { sequence, ...record, run })
       })
     )
+  })
+
+  it('reads a record without a run', () => {
+    const record = decodeRecord(3, Uint8Array.of(9, 1, 0x61, 7))
+    assert.deepEqual(record, { sequence: 3, time: 9, topic: 'a', bytes: Uint8Array.of(7) })
   })
 
   it('rejects invalid input without unexpected errors', () => {
@@ -64,7 +80,7 @@ describe('the log codec', () => {
     )
     const writer = new EntriesWriter(5)
     writer.add({ sequence: 9, time: 1, topic: 'a', bytes: new Uint8Array(1) })
-    const head = { reader: 1, turn: 2, epoch: 3, first: 4, last: 9, to: 8 }
+    const head = { reader: 1, turn: 2, epoch: 3, first: 4, last: 9, to: 8, diverged: false }
     assert.throws(() => decodeEntries(writer.finish(head)), { code: 'ERR_MALFORMED' })
   })
 })

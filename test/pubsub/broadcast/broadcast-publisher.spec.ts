@@ -11,8 +11,7 @@ import {
   channelName,
   FRAME,
   MAX_GOSSIP_BYTES,
-  PUBLISH_SUBSCRIBE,
-  REPAIR_SINCE_KEY
+  PUBLISH_SUBSCRIBE
 } from '../../../protocols/publish-subscribe/constants.ts'
 import { channelOf } from '../../../src/base/core/topic.ts'
 import { codec, collect, createTestMesh, message, type TestNode } from '../mesh.ts'
@@ -71,34 +70,28 @@ describe('broadcast channels', () => {
     await mesh.stop()
   })
 
-  for (const [partial, announced] of [
-    [true, true],
-    [true, false],
-    [false, true]
-  ] as const) {
-    const isSent = partial && announced
-    it(`${isSent ? 'add' : 'omit'} "since" in a repair if the view is ${partial ? 'partial' : 'complete'} and the publisher ${announced ? 'reads it' : 'is older'}`, async () => {
+  for (const partial of [true, false]) {
+    it(`${partial ? 'add' : 'omit'} "joined" in a repair if the view is ${partial ? 'partial' : 'complete'}`, async () => {
       const { mesh } = await wideMesh(6)
       const [publisher, receiver] = mesh.nodes as [TestNode, TestNode]
       receiver.membership.partial = partial
-      if (!announced) receiver.membership.member(publisher.peer)!.entries.delete(REPAIR_SINCE_KEY)
       const link = receiver.links.to(publisher.peer, PUBLISH_SUBSCRIBE, 'normal')
       const send = link.send.bind(link)
       const repairs: boolean[] = []
       link.send = (kind, body, counted) => {
-        if (kind === FRAME.repair) repairs.push('since' in decodeRepair(body))
+        if (kind === FRAME.repair) repairs.push('joined' in decodeRepair(body))
         return send(kind, body, counted)
       }
       await publisher.place.network.broadcast.publish(channelName(channel), await packet(publisher, { number: 2 }, 'x'))
       await mesh.world.time.advance(5_000)
-      assert.deepEqual([...new Set(repairs)], [isSent])
+      assert.deepEqual([...new Set(repairs)], [partial])
       await mesh.stop()
     })
   }
 
   it('give an unknown subscriber the broadcasts since it joined, but no packet that used only links', async () => {
     const { mesh, subscriptions } = await wideMesh(7)
-    const [{ pubsub, peer, place }, stranger] = mesh.nodes as [TestNode, TestNode]
+    const [{ pubsub, peer }, stranger] = mesh.nodes as [TestNode, TestNode]
     await subscriptions[0]!.close()
     await mesh.world.time.advance(3_000)
     const publish = async (data: string): Promise<void> => {
@@ -106,13 +99,13 @@ describe('broadcast channels', () => {
       await mesh.world.time.advance(100)
     }
     await publish('before')
-    const since = Math.floor(place.clock.now())
+    const joined = stranger.pubsub.context.steady.now()
     await publish('broadcast')
     await publish('x'.repeat(MAX_GOSSIP_BYTES))
     await mesh.world.time.advance(10_000)
     const { repaired } = pubsub.stats()
     const link = stranger.links.to(peer, PUBLISH_SUBSCRIBE, 'normal')
-    link.send(FRAME.repair, encodeRepair({ epoch: 1, channel, from: 1, to: 3, since }), false)
+    link.send(FRAME.repair, encodeRepair({ epoch: 1, channel, from: 1, to: 3, joined }), false)
     await mesh.world.time.advance(1_000)
     assert.equal(pubsub.stats().repaired - repaired, 1)
     await mesh.stop()

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import { BatchWriter, isSameStamp, readBatch, SAME_STAMP } from '../../../protocols/publish-subscribe/codec.ts'
-import { MAX_BATCH_MESSAGES, RUNS_FEATURE } from '../../../protocols/publish-subscribe/constants.ts'
+import { MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
+import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { CausalDriver } from '../../../src/causality/driver.ts'
 import type { OrderedMessage } from '../../../src/causality/ordered-message.ts'
 import type { Links } from '../../../src/links/types.ts'
@@ -21,17 +22,21 @@ const STAMP = Uint8Array.of(DestinationKind.topic, 1, 5)
 const MESSAGE = { head: undefined, rest: Uint8Array.of(1) }
 
 describe('runs of publications', () => {
-  /** Publishes to peers with these features. Returns each batch as `S` for a stamp and `=` for a shared one. */
-  function send(features: (string[] | undefined)[], messages: [topic: string, version: number][]): string[] {
+  /** Publishes to one peer. Returns each batch as `S` for a stamp and `=` for a shared one. */
+  function send(messages: [topic: string, version: number][]): string[] {
     const batches: string[] = []
-    const to = (peer: string) => ({
+    const heads: HeadTable = []
+    const to = () => ({
       writable: true,
       progress: { mark: () => ({}) },
-      reader: { features: features[Number(peer)] },
-      send: (_kind: number, body: Uint8Array) => {
+      sendCompact: (_kind: number, start: Uint8Array, body: Uint8Array) => {
         let marks = ''
-        readBatch(body, (_topic, _bytes, stamp) => (marks += isSameStamp(stamp) ? '=' : 'S'))
-        if (peer === '0') batches.push(marks)
+        readBatch(
+          Buffer.concat([start, body]),
+          (_topic, _bytes, stamp) => (marks += isSameStamp(stamp) ? '=' : 'S'),
+          heads
+        )
+        batches.push(marks)
       }
     })
     const links = new PublisherLinks({ to } as unknown as Links, systemClock, 1_000, {
@@ -39,7 +44,7 @@ describe('runs of publications', () => {
       writable: () => {},
       dropped: assert.fail
     })
-    const targets = { peers: features.map((_, i) => `${i}`) }
+    const targets = { peers: ['0'] }
     links.ready(targets.peers)
     const publisher = new DirectWay({ outbound: links, stats: emptyStats() } as WayContext)
     const route = { linked: targets, subscribers: 1 } as Route
@@ -56,14 +61,8 @@ describe('runs of publications', () => {
   const times = (count: number, topic: string, version: number) => new Array(count).fill([topic, version])
 
   it('end when the topic or the causal history changes, or the batch is full', () => {
-    const reads = [[RUNS_FEATURE]]
-    assert.deepEqual(send(reads, [...times(3, 'a', 1), ...times(2, 'b', 1), ...times(2, 'b', 2)]), ['S==S=S='])
-    assert.deepEqual(send(reads, times(MAX_BATCH_MESSAGES + 2, 'a', 1)), ['S'.padEnd(MAX_BATCH_MESSAGES, '='), 'S='])
-  })
-
-  it('are not sent if one receiver is too old for them', () => {
-    assert.deepEqual(send([[RUNS_FEATURE], undefined], times(3, 'a', 1)), ['SSS'])
-    assert.deepEqual(send([[RUNS_FEATURE], ['jobs']], times(3, 'a', 1)), ['SSS'])
+    assert.deepEqual(send([...times(3, 'a', 1), ...times(2, 'b', 1), ...times(2, 'b', 2)]), ['S==S=S='])
+    assert.deepEqual(send(times(MAX_BATCH_MESSAGES + 2, 'a', 1)), ['S'.padEnd(MAX_BATCH_MESSAGES, '='), 'S='])
   })
 
   function receive(messages: [topic: string, stamp: Uint8Array][]) {

@@ -241,9 +241,9 @@ describe('the compacted part of a publication log', () => {
 
   it('is offered to a queue group that is discovered late', async () => {
     const { log } = await flooded(false)
-    const { entries, evictedTopic } = log.recentSince('quiet', 0, 0)
+    const { entries, evictedTopic } = log.recentSince('quiet', 0)
     assert.deepEqual([entries.filter(({ topic }) => topic === 'quiet').length, evictedTopic], [20, undefined])
-    assert.equal(log.recentSince('>', 0, 0).evictedTopic, 'logs')
+    assert.equal(log.recentSince('>', 0).evictedTopic, 'logs')
   })
 
   it('remembers the losses of any number of topics in bounded space', () => {

@@ -2,10 +2,8 @@ import assert from 'node:assert/strict'
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { Agent, Node } from '../../../src/index.ts'
 import type { NodeEvent } from '../../../src/node/events.ts'
-import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
 import type { Subscription } from '../../../src/pubsub/common/types.ts'
 import { readVacancies } from '../../../src/pubsub/core/queue-vacancies.ts'
-import { QueueWorker } from '../../../src/pubsub/queue/core/queue-worker.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { record } from '../../kit/record.ts'
 import { seedTiers } from '../../kit/seed-tiers.ts'
@@ -250,32 +248,6 @@ describe('the dead letters of a queue group', () => {
       isBroken = false
       await mesh.run(mesh.nodes[1]!.deadLetters.replay((await lettersOf(mesh, 1))[0]!.id))
       assert.deepEqual(member.finished, ['slow', 'bad'])
-    })
-  }
-})
-
-describe('a member of a queue group with an older publisher', () => {
-  for (const [hasPeers, attempts] of [
-    [false, 4],
-    [true, 6]
-  ] as const) {
-    it(`gives up on a publication after ${attempts} attempts, and reports it as done`, () => {
-      const counts: number[] = []
-      const worker = new QueueWorker(1, 'self', 256, DEFAULT_LIMITS.queue, {
-        hasPeers: () => hasPeers,
-        gaveUp: (_, { retries }) => counts.push(retries)
-      })
-      const outcomes = range(attempts, 1).flatMap((tag) => {
-        const now = tag * 60_000
-        const messages = [{ tag, redeliveries: tag - 1, topic: 'jobs', bytes: new Uint8Array(1) }]
-        worker.assigned('old', { session: 1, member: 1, round: tag, mode: 'work', messages }, false, now)
-        worker.failed(worker.start(now)!, 'id', 'failed', now)
-        const reports = worker.flush(1, 0, now).map(([, report]) => report)
-        assert.equal(reports[0]!.want, hasPeers ? 0 : 1)
-        worker.expire(now + 30_000)
-        return reports.flatMap((report) => report.outcomes.map(([, outcome]) => outcome))
-      })
-      assert.deepEqual([outcomes, counts], [[...Array(attempts - 1).fill('failed'), 'done'], [attempts]])
     })
   }
 })

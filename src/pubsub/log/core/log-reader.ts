@@ -7,7 +7,6 @@ import type {
   LogHistory,
   StartPosition
 } from '../../../../protocols/publish-subscribe/messages.ts'
-import { formatHistory } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Finished, FinishedEntries } from '../../subscription/core/finished-entries.ts'
 import { LogCursor } from './log-cursor.ts'
@@ -118,9 +117,9 @@ export class LogReader {
     this.stake = at?.stake ?? (at !== undefined && at.sequence > 0 ? 'matched' : 'unmatched')
   }
 
-  /** Fixes what "now" means for a reader that has had no answer, because its publisher may return much later. */
-  fixStart(time: number): void {
-    if (this.#begin.beginning === 'now') this.#begin = { beginning: 'time', value: time }
+  /** A reader that has had no answer to "now" starts at its creation, because its publisher may return much later. */
+  fixStart(): void {
+    if (this.#begin.beginning === 'now') this.#begin = { beginning: 'time', value: 0 }
   }
 
   get startsByTime(): boolean {
@@ -183,16 +182,6 @@ export class LogReader {
     return this.#processed !== undefined && sequence > this.#processed.after && sequence <= this.#processed.to
   }
 
-  /** The fetch that carries the history and precedes `open`. Version 0.1.0 reads it as a close. */
-  presentHistory(): Fetch {
-    return { ...this.#fetch('position'), turn: 0, pattern: formatHistory(this.history) }
-  }
-
-  /** The fetch that carries the subscription's creation and age, and precedes `open`. Older releases read it as a close. */
-  presentCreation(created: number, now: number): Fetch {
-    return { ...this.#fetch('time'), turn: 0, value: created, epoch: Math.max(0, now - created) }
-  }
-
   #restart(at: LogPosition): void {
     this.#received = at
     this.#cursor = new LogCursor(at.sequence)
@@ -252,7 +241,9 @@ export class LogReader {
       beginning,
       epoch,
       value: sequence,
-      ...this.#granted
+      ...this.#granted,
+      history: undefined,
+      creation: undefined
     }
   }
 
@@ -262,7 +253,7 @@ export class LogReader {
     if (turn !== this.#generation) return undefined
     const before = this.#received
     const asked = this.#begin.beginning === 'sequence' ? this.#begin.value - 1 : after
-    let restarted = frame.diverged === true
+    let restarted = frame.diverged
     let missing = 0
     if (before === undefined) {
       missing = Math.max(0, after - asked)

@@ -2,11 +2,10 @@
 
 import { matches } from '../../../base/core/topic-pattern.ts'
 
-/** The first and last sequence number of a topic, and the wall-clock time of the last. */
+/** The first and last sequence number of a topic. */
 interface Occurrence {
   readonly first: number
   last: number
-  time: number
 }
 
 const MAX_TOPICS = 4_096
@@ -21,18 +20,17 @@ export class PublishedTopics {
   /** By first token. The empty key stands for any token. */
   readonly #prefixes = new Map<string, Occurrence>()
   #latestTopic = ''
-  #latest: Occurrence = { first: 0, last: 0, time: 0 }
+  #latest: Occurrence = { first: 0, last: 0 }
   /** Entries up to this sequence number were deleted before this process started, so their topics are unknown. */
   unknownThrough = 0
 
-  note(topic: string, sequence: number, time: number): void {
+  note(topic: string, sequence: number): void {
     if (topic !== this.#latestTopic) {
       this.#latestTopic = topic
       this.#latest = this.#topics.get(topic) ?? this.#add(topic, sequence)
     }
     // A failed write makes the log reuse numbers.
     if (sequence > this.#latest.last) this.#latest.last = sequence
-    if (time > this.#latest.time) this.#latest.time = time
   }
 
   #add(topic: string, sequence: number): Occurrence {
@@ -41,19 +39,19 @@ export class PublishedTopics {
     let key = isExact ? topic : firstToken(topic)
     if (!isExact && !index.has(key) && index.size >= MAX_PREFIXES) key = ''
     let occurrence = index.get(key)
-    if (occurrence === undefined) index.set(key, (occurrence = { first: sequence, last: sequence, time: 0 }))
+    if (occurrence === undefined) index.set(key, (occurrence = { first: sequence, last: sequence }))
     return occurrence
   }
 
-  /** Whether a recorded entry in `(after, to]`, published at the wall-clock time `since` or later, may match. */
-  mayMatch(pattern: string, after = 0, to = Number.POSITIVE_INFINITY, since = 0): boolean {
-    return this.find(pattern, after, to, since) !== undefined
+  /** Whether a recorded entry in `(after, to]` may match. */
+  mayMatch(pattern: string, after = 0, to = Number.POSITIVE_INFINITY): boolean {
+    return this.find(pattern, after, to) !== undefined
   }
 
   /** Returns a topic for which `mayMatch` holds. If only its first token is recorded, returns one made of the pattern. */
-  find(pattern: string, after: number, to: number, since: number): string | undefined {
+  find(pattern: string, after: number, to: number): string | undefined {
     if (after >= to) return undefined
-    const overlaps = ({ first, last, time }: Occurrence): boolean => last > after && first <= to && time >= since
+    const overlaps = ({ first, last }: Occurrence): boolean => last > after && first <= to
     for (const [topic, occurrence] of this.#topics) if (overlaps(occurrence) && matches(pattern, topic)) return topic
     const token = firstToken(pattern)
     const isWildcard = token === '*' || token === '>'

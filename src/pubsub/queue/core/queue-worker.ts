@@ -10,7 +10,7 @@ import type {
 } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Cursor } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap, BoundedSet } from '../../../base/core/collections/bounded-map.ts'
-import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import { NO_JITTER, RETRY_BASE } from '../../../base/core/retry.ts'
 import { Charges, type Failure, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
 import { publicationPolicy, type QueueGroupLimits, type Settled } from '../../core/queue-types.ts'
 
@@ -22,12 +22,8 @@ const MAX_PREFETCH = 256
 const MAX_DOUBTED = 1_024
 /** ms without a loop after which a member tells publishers not to keep retries for it. */
 const UNREAD_MS = 5_000
-/** Bounds the failure counts of messages whose publisher does not keep them. */
+/** Bounds the failure counts of messages that cannot go back to a publisher. */
 const MAX_CHARGED = 4_096
-/**
- * Further retries by a member that has never succeeded. Few, because a poison message holds up the backlog meanwhile.
- */
-const UNPROVEN_RETRIES = 2
 
 /** One run of one publisher, as a member sees it. */
 interface Source {
@@ -42,11 +38,6 @@ interface Source {
   requested: number
   /** Tasks that ended unfinished while the publisher was out of contact. They run here again if it never returns. */
   unreturned: Task[]
-  /** The publisher counts the failures of its messages, which older releases do not. */
-  countsFailures: boolean
-  readsAdvice: boolean
-  /** Set after a failure if the publisher does not count failures: until when this member asks it for nothing. */
-  pausedUntil: number | undefined
   /** Set when the publisher is declared dead: until when it may return and adopt the runs. */
   keepUntil: number
   /** Set after a slow transfer, which returning its tasks would repeat. They wait here for as long as it took. */
@@ -90,8 +81,7 @@ export interface QueueWorkerPorts {
  * Work-pulling state of one queue group member. It asks one publisher at a time, in rotation, and only while a loop is
  * idle. The prefetch follows the measured time per message.
  *
- * A publisher judges the failures of its own messages. The member judges those that cannot go back to a publisher, and
- * those of an older publisher.
+ * A publisher judges the failures of its own messages. The member judges those that cannot go back to a publisher.
  *
  * Invariant: every connected publisher has credit, is being asked, or is in `#rotation`.
  */
@@ -106,9 +96,6 @@ export class QueueWorker {
   /** Tasks during a delay that a handler has asked for, and failed ones that cannot go back to a publisher. */
   #delayed: { task: Task; outcome: Exclude<QueueOutcome, 'held'>; until: number; advice: RetryAdvice | undefined }[] =
     []
-  #hasSucceeded = false
-  /** Pauses since the last success. */
-  #pauses = 0
   #unreadSince: number | undefined
   readonly #sources = new Map<string, Source>()
   /** Publishers that have used their credit and may have more work. */
@@ -140,24 +127,16 @@ export class QueueWorker {
   get due(): number {
     let due = Math.min(this.#returnAt, this.#pull?.until ?? Number.POSITIVE_INFINITY)
     for (const { until } of this.#delayed) due = Math.min(due, until)
-    for (const { keepUntil, pausedUntil } of this.#sources.values()) due = Math.min(due, keepUntil, pausedUntil ?? due)
-    for (const { slowTransfer } of this.#sources.values()) due = Math.min(due, slowTransfer?.until ?? due)
+    for (const { keepUntil, slowTransfer } of this.#sources.values())
+      due = Math.min(due, keepUntil, slowTransfer?.until ?? due)
     return due
   }
 
-  assigned(
-    peer: string,
-    { session, round, mode, messages, travelTime = 0 }: ReceivedAssignment,
-    countsFailures: boolean,
-    now: number,
-    readsAdvice = false
-  ): void {
+  assigned(peer: string, { session, round, mode, messages, travelTime = 0 }: ReceivedAssignment, now: number): void {
     const source = this.#source(peer, session)
     if (round < source.round) return
     source.round = round
     source.connected = true
-    source.countsFailures ||= countsFailures
-    source.readsAdvice ||= readsAdvice
     source.keepUntil = Number.POSITIVE_INFINITY
     source.unreturned = []
     if (mode === 'work' || mode === 'empty') {
@@ -199,8 +178,6 @@ export class QueueWorker {
 
   /** Sizes the prefetch so that a batch takes half of `HOLD_MS`. It at most doubles from one batch to the next. */
   measured(duration: number): void {
-    this.#hasSucceeded = true
-    this.#pauses = 0
     const fitting = Math.floor(HOLD_MS / 2 / duration)
     this.#prefetch = Math.max(1, Math.min(this.#prefetch + 1, fitting, this.#maxPrefetch))
     // A loop that blocks the event loop gives the timer no chance to run.
@@ -223,7 +200,7 @@ export class QueueWorker {
     } else if (source === undefined) task.settled?.(outcome === 'done' ? undefined : 'dropped')
     else {
       source.held.delete(tag)
-      source.outcomes.push(advice && source.readsAdvice ? [tag, outcome, advice] : [tag, outcome])
+      source.outcomes.push(advice ? [tag, outcome, advice] : [tag, outcome])
       if (isUnfinished && !source.connected) source.unreturned.push(task)
       this.#unreported.add(source)
     }
@@ -237,40 +214,29 @@ export class QueueWorker {
   /** A loop threw on the task, or could not open it (`returned`). `id` is the message's. */
   failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number, run: FailedRun = { ranMs: 0 }): void {
     const { delay, advice, ranMs } = run
-    // The delay of a `nak()` passes here, and replaces the handler's `retryDelay`.
-    const passed = delay === undefined ? advice : advice && { ...advice, retryDelay: undefined }
-    const giveBack = (): void =>
-      delay ? this.defer(task, outcome, now + delay, passed) : this.settle(task, outcome, passed)
-    const hasPublisher = this.#hasPublisher(task)
-    if (task.ended !== undefined || (hasPublisher && (task.source!.countsFailures || outcome === 'returned'))) {
-      giveBack()
+    if (task.ended !== undefined || this.#hasPublisher(task)) {
+      // The delay of a `nak()` passes here, and replaces the handler's `retryDelay`.
+      const passed = delay === undefined ? advice : advice && { ...advice, retryDelay: undefined }
+      if (delay) this.defer(task, outcome, now + delay, passed)
+      else this.settle(task, outcome, passed)
       return
     }
     const key = `${task.publisher} ${id}`
     const charges = this.#charges.get(key) ?? new Charges()
     this.#charges.touch(key, charges)
-    const hasRivals = hasPublisher && this.#ports.hasPeers(task.topic)
-    // An older publisher assigns the task to the first member that asks, which should be another one.
-    if (hasRivals) task.source!.pausedUntil = now + backoff(RETRY_BASE, this.#pauses++, RETRY_MAX)
-    // A member that has never succeeded may be the one at fault, so it gives the others more time to take the task.
-    const isUnproven = hasRivals && !this.#hasSucceeded
-    const maxRetries = this.#limits.maxRetries + (isUnproven ? UNPROVEN_RETRIES : 0)
-    const policy = publicationPolicy(maxRetries, RETRY_BASE, STALL_LIMIT_MS)
-    // An older publisher would assign the task again at once, so its transient errors cost retries.
-    const failure = { advice, delay, ranMs, isDurable: !hasPublisher, isPoolFailing: false }
+    const policy = publicationPolicy(this.#limits.maxRetries, RETRY_BASE, STALL_LIMIT_MS)
+    const failure = { advice, delay, ranMs, isDurable: true, isPoolFailing: false }
     const wait = charges.fail(failure, policy, now, NO_JITTER)
     if (wait === undefined) {
       this.#charges.delete(key)
       this.#ports.gaveUp(task, charges)
       if (task.source !== undefined) this.settle(task, 'done')
-    } else if (hasPublisher) giveBack()
-    else this.defer(task, 'failed', now + wait)
+    } else this.defer(task, 'failed', now + wait)
   }
 
-  /** Ends the retry delays, pauses and waits for dead publishers that are over by `now`. */
+  /** Ends the retry delays and the waits for dead publishers that are over by `now`. */
   expire(now: number): void {
     for (const source of this.#sources.values()) {
-      if (now >= (source.pausedUntil ?? now)) source.pausedUntil = undefined
       if (source.slowTransfer !== undefined && now >= source.slowTransfer.until) this.#reviewTransfer(source, now)
       if (now >= source.keepUntil) this.forget(source.peer)
     }
@@ -377,9 +343,7 @@ export class QueueWorker {
   }
 
   #ask(idle: number, now: number): void {
-    const source = this.#rotation
-      .values()
-      .find((one) => one.pausedUntil === undefined && this.#stateFor(one) === 'active')
+    const source = this.#rotation.values().find((one) => this.#stateFor(one) === 'active')
     if (source === undefined) return
     source.want = Math.min(idle * this.#prefetch, this.#maxPrefetch)
     this.#rotation.delete(source)
@@ -388,14 +352,14 @@ export class QueueWorker {
   }
 
   #report(source: Source, now: number): QueueReport {
-    const { session, round, want, probed, countsFailures } = source
+    const { session, round, want, probed } = source
     const outcomes = source.outcomes.slice(probed ? 0 : source.reported)
     if (probed) for (const tag of source.held) outcomes.push([tag, 'held'])
     source.reported = source.outcomes.length
     if (want > 0) source.requested = source.reported
     source.want = 0
     source.probed = false
-    const isUnread = countsFailures && this.state === 'active' && now - (this.#unreadSince ?? now) >= UNREAD_MS
+    const isUnread = this.state === 'active' && now - (this.#unreadSince ?? now) >= UNREAD_MS
     const state = isUnread ? 'unread' : this.#stateFor(source)
     return { session, member: this.#id, round, state, want, complete: probed, outcomes }
   }
@@ -428,9 +392,6 @@ export class QueueWorker {
       reported: 0,
       requested: 0,
       unreturned: [],
-      countsFailures: false,
-      readsAdvice: false,
-      pausedUntil: undefined,
       keepUntil: Number.POSITIVE_INFINITY,
       slowTransfer: undefined,
       want: 0,

@@ -93,7 +93,7 @@ export class QueueFeed {
     const known = { session: this.#session, serial: this.#serial, ...start }
     const call = { op: 'pull', ...caller, durable, acknowledges: subscription.acknowledges, ...known } as const
     const reply = await this.#call<PullReply>(call, POLL_MS)
-    const { session, serial, after, run, assignments, gap, start: created, readsAdvice } = reply
+    const { session, serial, after, run, assignments, gap, start: created } = reply
     if (subscription.signal.aborted) return
     if (created !== undefined) this.#c.client.countSkipped(caller, created, subscription.signal)
     this.#hasCalled = true
@@ -129,7 +129,7 @@ export class QueueFeed {
         }
       })
       const assignment = { session, member: caller.member, round, mode: mode as QueueAssignment['mode'], messages }
-      subscription.assigned(REPLICATED_LOG, assignment, true, readsAdvice === true)
+      subscription.assigned(REPLICATED_LOG, assignment)
     }
   }
 

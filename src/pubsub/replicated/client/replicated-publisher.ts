@@ -3,7 +3,6 @@
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { type MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
-import { READER_KEY } from '../../../../protocols/replicated-topics/constants.ts'
 import type { PublishReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { optionError } from '../../../base/core/option-errors.ts'
 import { matches } from '../../../base/core/topic-pattern.ts'
@@ -25,8 +24,6 @@ export class ReplicatedPublisher {
   readonly submitter: TopicSubmitter
   readonly #c: WayContext
   readonly #client: TopicClient
-  /** The reply whose publications are being dispatched, and the ways that they take. */
-  #reply: { readonly queues: Stored['queues']; readonly ways: readonly WayName[] | undefined } | undefined
 
   constructor(context: WayContext, client: TopicClient) {
     this.#c = context
@@ -77,8 +74,7 @@ export class ReplicatedPublisher {
     const subscribers = publisher.known(topic)
     const result: PublishResult = { id, topic, path: 'group', sequence, subscribers, peers: [], acknowledged: false }
     if (isDuplicate) return { ...result, duplicate: true }
-    if (this.#reply?.queues !== queues) this.#reply = { queues, ways: this.#hasOlderReaders() ? undefined : LIVE_WAYS }
-    publication.ways = this.#reply.ways
+    publication.ways = LIVE_WAYS
     if (queues.length > 0)
       publication.skippedQueues = queues.flatMap(([queue, pattern]) => (matches(pattern, topic) ? queue : []))
     const undelivered = (error: unknown): PublishResult => {
@@ -91,11 +87,6 @@ export class ReplicatedPublisher {
     } catch (error) {
       return undelivered(error)
     }
-  }
-
-  /** Nodes of earlier releases need the copies that newer acknowledged subscriptions skip. */
-  #hasOlderReaders(): boolean {
-    return Iterator.from(this.#c.membership.members()).some(({ entries }) => !entries.has(READER_KEY))
   }
 
   /** Stores a dead letter again, for one queue group. Resolves with false if the leader has no such group. */

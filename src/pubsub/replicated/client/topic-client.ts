@@ -117,7 +117,7 @@ export class TopicClient {
     }
   }
 
-  /** Reports what a new position skips. A leader of 0.2.0 cannot tell. */
+  /** Reports what a new position skips. */
   countSkipped(consumer: ConsumerName, after: number, signal: AbortSignal): void {
     if (after === 0) return
     this.call<number>({ op: 'skipped', ...consumer, after }, { signal })

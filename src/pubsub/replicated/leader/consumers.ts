@@ -349,7 +349,7 @@ export class Consumers {
     await this.#change(key, async () => {
       const consumer = this.#consumers.get(key)
       if (consumer === undefined) return
-      // A member that attached before the rules or the upgrade is not recorded yet.
+      // A member that attached before the rules is not recorded yet.
       const joined = this.#isAttached(caller) ? owners.joined(peer, call.agent, consumer, false) : undefined
       if (joined !== undefined) await commit({ kind: 'save', consumer: key, member, changes: ownerEntries(joined) })
       const forget = call.forget && owners.mayDelete(peer, consumer)
@@ -362,7 +362,7 @@ export class Consumers {
     throw new MeshError('ERR_ALREADY_REGISTERED', `${problem} Close it there before you delete it.`)
   }
 
-  /** A member attaches, saves a subscription's first cursor and detaches, so voters of 0.2.0 can apply it. */
+  /** The log has no section for a declaration, so a member attaches, saves a subscription's first cursor and detaches. */
   async declare(peer: string, call: CallOf<'declare'>): Promise<DeclareReply> {
     this.#checkManager(peer, call)
     const { state, owners, admission, commit, confirm } = this.#term

@@ -6,7 +6,7 @@ import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import { agentOf } from './positions.ts'
 
-/** The entry with a consumer's `Ownership` as JSON. Voters of every release store it without reading it. */
+/** The entry with a consumer's `Ownership` as JSON. The table stores it without reading it. */
 export const OWNERS = 'owners'
 
 /** The most names that a shared position records. */
@@ -27,7 +27,7 @@ export interface Ownership {
 
 const UNOWNED: Ownership = { state: 'shared', names: [] }
 
-/** A leader of 0.2.0 lets a subscription write any entry, so an invalid one counts as none. */
+/** Release 0.2.0 let a subscription store any entry, so an invalid one counts as none. */
 export function ownershipOf({ entries }: Consumer): Ownership {
   const value = entries.get(OWNERS)
   try {

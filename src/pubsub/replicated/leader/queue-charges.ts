@@ -10,7 +10,7 @@ const MAX_CHARGED = 16_384
 /** A group stores this many counts even if other groups have filled the table. */
 const MIN_CHARGED = 64
 
-/** The counts are entries of the consumer, which voters of every release store without reading them. */
+/** The counts are entries of the consumer, which the table stores without reading them. */
 export class QueueCharges {
   readonly #term: Term
   readonly #key: string
@@ -24,7 +24,7 @@ export class QueueCharges {
     for (const [entry, value] of entries) {
       const sequence = Number(entry)
       if (Number.isNaN(sequence)) continue
-      // A leader of an older release finishes publications without deleting their entries.
+      // The state of an earlier release can have entries of finished publications.
       if (value.length === 8 && (open.has(sequence) || sequence > read)) this.#counts.set(sequence, value)
       else this.#changed.add(entry)
     }

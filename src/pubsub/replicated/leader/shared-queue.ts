@@ -161,7 +161,7 @@ export class SharedQueue {
     if (messages > 0) outbox.gap = { serial, messages }
     this.#reportedMissed += messages
     const gap = messages > 0 ? { reason: this.#window.gapReason, messages } : undefined
-    return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap, readsAdvice: true })
+    return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap })
   }
 
   #hasGapFor({ acknowledges, gap }: Outbox): boolean {
