@@ -52,6 +52,7 @@ const DOCUMENTS = [
   'CHANGELOG.md',
   ...PAGES,
   'protocols/README.md',
+  'protocols/level.md',
   'protocols/minimal-client.md',
   'protocols/implementation-notes.md',
   ...PROTOCOLS.map((protocol) => `protocols/${protocol}/README.md`)
