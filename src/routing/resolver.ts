@@ -17,8 +17,6 @@ import type { ForeignTable } from './foreign-hosts.ts'
 import type { PlacedHosts } from './placed-hosts.ts'
 import type { Claims } from './route-sync.ts'
 
-type SlotWait = ProgressBounds & { readonly sender?: string }
-
 export interface ResolverComponents {
   clock: Clock
   host: Host
@@ -69,19 +67,10 @@ export class Resolver {
     this.absent = components.absentHosts
   }
 
-  /**
-   * Resolves once the router has an instance and, with `type`, may have a slot. Rejects with `ERR_NO_RESPONDERS`,
-   * `ERR_CIRCUIT_OPEN`, `ERR_TIMEOUT` or `ERR_ABORTED`. It waits for the next host of a placed agent.
-   */
-  resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: SlotWait): Promise<void> {
-    const { router, clock } = this.#components
-    // The senders of requests are served round robin. A keyed call waits for its owner only.
-    if (type !== undefined && router.throttled(name, type, clock.monotonic(), constraints)) {
-      this.#components.throttled()
-      return this.#awaitSlot(name, type, constraints, bounds)
-    }
+  /** Like `find`, but waits for the next host of a placed agent. Also rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
+  resolve(name: string, constraints?: RouteConstraints, bounds?: ProgressBounds): Promise<void> {
     if (this.placed.lacksHost(name, constraints)) return this.#awaitHost(name, bounds)
-    return withDeadline(this.#found(name, constraints), clock, bounds)
+    return withDeadline(this.find(name, constraints), this.#components.clock, bounds)
   }
 
   async #awaitHost(name: string, bounds: WaitBounds | undefined): Promise<void> {
@@ -94,23 +83,38 @@ export class Resolver {
     return noAgentError(name, this.#components.unauthorizedHosts(name))
   }
 
-  /**
-   * Like `resolve`, for messages that must keep their order. `found` must choose synchronously, because another message
-   * could take the slot during an await.
-   */
-  find(
+  /** Resolves when a concurrency slot may be free. Senders are served round robin, and a keyed call waits for its owner. */
+  awaitSlot(
     name: string,
     type: string,
     constraints: RouteConstraints | undefined,
-    found: () => void,
-    failed: (error: unknown) => void,
+    bounds: ProgressBounds,
+    sender: string
+  ): Promise<void> {
+    const { router, clock, throttled } = this.#components
+    const { promise, resolve } = Promise.withResolvers<void>()
+    throttled()
+    const waiter = router.wait(name, type, constraints, resolve, true, sender)
+    if (waiter === undefined) resolve()
+    return withDeadline(promise, clock, bounds).catch((error: unknown) => {
+      waiter?.leave()
+      throw error
+    })
+  }
+
+  /**
+   * Like `awaitSlot`, for messages that must keep their order. `resume` must choose synchronously, because another
+   * message could take the slot during an await.
+   */
+  onSlot(
+    name: string,
+    type: string,
+    constraints: RouteConstraints | undefined,
+    resume: () => void,
     sender: string
   ): void {
-    const { router, clock } = this.#components
-    if (router.throttled(name, type, clock.monotonic(), constraints)) {
-      this.#components.throttled()
-      router.wait(name, type, constraints, found, false, sender)
-    } else this.#found(name, constraints).then(found, failed)
+    this.#components.throttled()
+    this.#components.router.wait(name, type, constraints, resume, false, sender)
   }
 
   /** Whether every matching instance is on a host that is reconnecting. */
@@ -151,7 +155,8 @@ export class Resolver {
     return search
   }
 
-  #found(name: string, constraints: RouteConstraints | undefined): Promise<void> {
+  /** Resolves once a lookup has added an instance to the router. Rejects with `ERR_NO_RESPONDERS` or `ERR_CIRCUIT_OPEN`. */
+  find(name: string, constraints: RouteConstraints | undefined): Promise<void> {
     const { router, membership, foreign } = this.#components
     const { peer, instance, key } = constraints ?? {}
     if (peer !== undefined && instance === undefined && foreign.at(peer) !== undefined)
@@ -207,22 +212,6 @@ export class Resolver {
       const { name, peer } = supposed
       if (!claims.mayHost(name, peer) && this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, ANY_INSTANCE)
     }
-  }
-
-  #awaitSlot(
-    name: string,
-    type: string,
-    constraints: RouteConstraints | undefined,
-    bounds: SlotWait | undefined
-  ): Promise<void> {
-    const { router, clock } = this.#components
-    const { promise, resolve } = Promise.withResolvers<void>()
-    const waiter = router.wait(name, type, constraints, resolve, true, bounds?.sender)
-    if (waiter === undefined) resolve()
-    return withDeadline(promise, clock, bounds).catch((error: unknown) => {
-      waiter?.leave()
-      throw error
-    })
   }
 
   /** The known instances. A node from the directory has one entry, without an instance. */

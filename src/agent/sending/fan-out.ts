@@ -19,7 +19,7 @@ export async function fanOut(
 ): Promise<Receipt[]> {
   const { name } = template
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
-  if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined, undefined, wait)
+  if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined, wait)
   const members = copyTargets(matchingMembers(resolver.recipients(name), template), template)
   resolver.reportSkipped(name, template)
   const number = nextSequence === undefined ? undefined : await nextSequence()

@@ -11,6 +11,7 @@ import type { Member } from '../../routing/core/target-group.ts'
 import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
 import { circuitOpenError } from '../../routing/errors.ts'
 import { HOST_WAIT_MS } from '../../routing/placed-hosts.ts'
+import { admit } from '../admission.ts'
 import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { hasCode } from '../failures.ts'
 import type { WaitingItem } from '../sender/pools/waiting-item.ts'
@@ -36,9 +37,9 @@ export class RequestRouter {
   /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
   choose(request: OutgoingRequest): Member | undefined {
     if (this.stopped || request.options.signal?.aborted === true || this.mustWait(request)) return undefined
-    const { router, links } = this.#components
-    const { name, attributes } = request.template
-    return router.choose(name, attributes.type, links.iteration.monotonic, this.#routeOf(request, undefined))
+    const { template, options } = request
+    const member = admit(this.#components, 'request', template, options.constraints, this.#routeOf(request, undefined))
+    return typeof member === 'string' ? undefined : member
   }
 
   /** Waits for an available member. `avoid` is the member of the last attempt. */
@@ -81,9 +82,6 @@ export class RequestRouter {
   #routeOf(request: OutgoingRequest, avoid: Member | undefined): RouteConstraints | undefined {
     const { router, links, resolver } = this.#components
     const { template, options, refusals } = request
-    const hasAbsent = !resolver.absent.isEmpty
-    // Trying a present instance first would use up a streamed body.
-    if (hasAbsent && this.#needsLost(request)) return { ...options.constraints, eligible: () => false }
     const call = router.timeouts.all.size === 0 ? undefined : timedCallOf(request)
     const route = router.narrow(
       template,
@@ -93,7 +91,7 @@ export class RequestRouter {
       call,
       options.stage?.lastOn
     )
-    const present = hasAbsent ? this.#withoutAbsent(template, route) : route
+    const present = resolver.absent.isEmpty ? route : this.#withoutAbsent(template, route)
     const open = avoid === undefined ? present : { ...present, avoid }
     return refusals === undefined ? open : refusals.narrow(open)
   }
@@ -227,37 +225,46 @@ export class RequestRouter {
   }
 
   async #resolve(request: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
-    const { router, clock, resolver } = this.#components
+    const { router, resolver } = this.#components
     const { template, options } = request
-    const { signal } = options
+    const { signal, constraints: wanted } = options
     if (signal?.aborted) throw aborted(signal)
     if (this.stopped) throw stoppedError()
-    const { name } = template
-    const { type } = template.attributes
-    const lacksHost = (): boolean => resolver.placed.lacksHost(name, options.constraints)
-    let route = this.#routeOf(request, avoid)
-    const awaitsReturn = (): boolean => resolver.awaitsReturn(name, route, template.operation)
-    let member = router.choose(name, type, clock.monotonic(), route)
-    while (member === undefined) {
-      if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))
-      const sender = senderOf(template.attributes)
-      if (awaitsReturn()) await this.#awaitReturn(request, route)
-      else await this.#withinTimeout(request, (bounds) => resolver.resolve(name, type, route, { ...bounds, sender }))
-      route = this.#routeOf(request, avoid)
-      member = router.choose(name, type, clock.monotonic(), route)
-      // If another caller took the slot, wait again.
-      if (member !== undefined || lacksHost() || router.throttled(name, type, clock.monotonic(), route)) continue
-      if (awaitsReturn()) continue
-      if (router.hosts(name, route)) throw circuitOpenError(name)
-      throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
+    const { name, attributes } = template
+    for (let hasWaited = false; ; hasWaited = true) {
+      const route = this.#routeOf(request, avoid)
+      const member = admit(this.#components, 'request', template, wanted, route)
+      switch (member) {
+        case 'throttled':
+          await this.#withinTimeout(request, (bounds) =>
+            resolver.awaitSlot(name, attributes.type, route, bounds, senderOf(attributes))
+          )
+          break
+        case 'between-hosts':
+          await this.#awaitHost(request)
+          return this.#resolve(request, undefined)
+        case 'instance-lost':
+        case 'reconnecting':
+          await this.#awaitReturn(request, member === 'instance-lost' ? wanted : route)
+          break
+        case 'not-found':
+          if (hasWaited) throw router.hosts(name, route) ? circuitOpenError(name) : noMatchError(name)
+          await this.#withinTimeout(request, (bounds) => resolver.resolve(name, route, bounds))
+          break
+        default:
+          return member
+      }
     }
-    return member
   }
 }
 
 export function timedCallOf({ template, timeout = Number.POSITIVE_INFINITY }: OutgoingRequest): TimedCall {
   const { source, type } = template.attributes
   return { source, type, timeout }
+}
+
+function noMatchError(name: string): MeshError {
+  return new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
 }
 
 function absentHandlerError({ name, attributes: { type } }: Template): MeshError {

@@ -13,7 +13,9 @@ import type { Deliver } from '../../messaging/point-to-point/inbound.ts'
 import { LocalInbound } from '../../messaging/point-to-point/local-inbound.ts'
 import { LocalWindow } from '../../messaging/point-to-point/local-window.ts'
 import type { Receipt } from '../../messaging/types.ts'
+import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import { reconnectingError } from '../../routing/errors.ts'
+import { admit, type Obstacle } from '../admission.ts'
 import {
   checkWithin,
   constraintsFor,
@@ -58,20 +60,14 @@ export class AtMostOnce {
   ): Promise<Receipt> {
     const { router, links, datagrams, self, pointToPoint, order, messageBuilder, sent, foreign, paths } =
       this.#components
-    const route = router.narrow(template, links.iteration.monotonic, overrides?.constraints)
-    const constraints = constraintsFor(this.#components, template, route)
-    const mustWait =
-      this.#components.resolver.absent.needsLost(template, overrides?.constraints) &&
-      this.#awaitsReturn(template, overrides)
-    const member = mustWait
-      ? undefined
-      : router.choose(template.name, template.attributes.type, links.iteration.monotonic, constraints, false)
-    // Copy before the first wait, because the caller may modify the data.
-    const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
-    if (member === undefined) {
-      return this.#awaitsReturn(template, overrides)
-        ? this.#postOnReturn(template, kept(), overrides, deadlines)
-        : this.#postLater(template, kept(), overrides, deadlines)
+    const wanted = overrides?.constraints
+    const route = constraintsFor(this.#components, template, router.narrow(template, links.iteration.monotonic, wanted))
+    const member = admit(this.#components, 'at-most-once', template, wanted, route)
+    if (typeof member === 'string') {
+      const kept = this.#keep(data, deadlines)
+      return member === 'instance-lost' || member === 'reconnecting'
+        ? this.#postOnReturn(template, kept, overrides, deadlines)
+        : this.#postLater(member, route, template, kept, overrides, deadlines)
     }
     router.unanswered(member)
     const { peer } = member.target.locality
@@ -79,7 +75,8 @@ export class AtMostOnce {
     const wait =
       pointToPoint.paused.waitFor(peer, template.flow, template.attributes) ??
       (ordered ? order.whenWritable() : undefined)
-    if (wait !== undefined) return this.#postAfter(wait, peer, template, kept(), overrides, deadlines)
+    if (wait !== undefined)
+      return this.#postAfter(wait, peer, template, this.#keep(data, deadlines), overrides, deadlines)
     this.#components.queries.sent(template, member, false)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
@@ -112,13 +109,9 @@ export class AtMostOnce {
     this.#isStopped = true
   }
 
-  /** A placed agent gets another host, and has its own wait. */
-  #awaitsReturn({ name, operation }: Template, overrides: SendOverrides | undefined): boolean {
-    const { resolver } = this.#components
-    return (
-      resolver.awaitsReturn(name, overrides?.constraints, operation) &&
-      !resolver.placed.has(name, overrides?.constraints)
-    )
+  /** Copies the data before the first wait, because the caller may modify it. */
+  #keep(data: unknown, deadlines: SendDeadlines | undefined): unknown {
+    return deadlines === undefined ? this.#components.messageBuilder.copy(data) : data
   }
 
   /** A stall resumes its items synchronously, so a later send cannot overtake this one. */
@@ -194,16 +187,15 @@ export class AtMostOnce {
   }
 
   async #postLater(
+    obstacle: Obstacle,
+    route: RouteConstraints | undefined,
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
     deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
-    const { router, resolver, clock } = this.#components
-    const route = router.narrow(template, clock.monotonic(), overrides?.constraints)
-    const awaitsHost = resolver.placed.lacksHost(template.name, route)
-    const found = resolver.resolve(template.name, undefined, route, overrides)
-    if (!awaitsHost) {
+    const found = this.#components.resolver.resolve(template.name, route, overrides)
+    if (obstacle !== 'between-hosts') {
       await found
       return this.post(template, data, overrides, deadlines)
     }

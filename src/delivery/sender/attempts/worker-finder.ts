@@ -4,9 +4,10 @@ import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Member } from '../../../routing/core/target-group.ts'
 import { reconnectingError } from '../../../routing/errors.ts'
+import { admit, type Obstacle } from '../../admission.ts'
 import { codeOf } from '../../core/failure-policy.ts'
 import type { BacklogOwner } from '../pools/pool-backlogs.ts'
-import { isReplicated, limitTypeOf, routeOf } from '../pools/waiting-item.ts'
+import { limitTypeOf, routeOf } from '../pools/waiting-item.ts'
 import type { PendingSend } from '../sends/pending-send.ts'
 import { constraintsFor, type SendingComponents } from '../sends/send-policy.ts'
 
@@ -52,18 +53,10 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
 
   dispatch(send: S, offered: Member | undefined): void {
     if (send.state !== 'in-flight' || this.#owner.hold(send)) return
-    const { router, pointToPoint, order, self, links, resolver } = this.#components
+    const { router, pointToPoint, order, self } = this.#components
     const { template } = send
-    if (offered === undefined && !resolver.absent.isEmpty && this.#needsLost(send)) {
-      this.#owner.notFound(send, reconnectingError(template.name))
-      return
-    }
-    const route = offered === undefined ? routeOf(router, send, links.iteration.monotonic) : undefined
-    const member = offered ?? this.#choose(send, route)
-    if (member === undefined) {
-      this.#resolve(send, route)
-      return
-    }
+    const member = offered ?? this.#admit(send)
+    if (member === undefined) return
     const { peer } = member.target.locality
     const wait =
       this.#owner.blocked?.(send) ??
@@ -79,10 +72,6 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     this.#wait(send, offered, wait)
   }
 
-  #needsLost({ template, wanted }: S): boolean {
-    return !isReplicated(template) && this.#components.resolver.absent.needsLost(template, wanted)
-  }
-
   #wait(send: S, offered: Member | undefined, wait: Promise<unknown> | undefined): void {
     send.accepted = true
     const { flow, attributes } = send.template
@@ -90,34 +79,44 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     else void wait.then(() => (offered === undefined ? this.find(send) : this.dispatch(send, offered)))
   }
 
-  #choose(send: S, route: RouteConstraints | undefined): Member | undefined {
-    const { router, links } = this.#components
-    const { template, setbacks, formerPeer } = send
-    const { name } = template
-    const type = limitTypeOf(template)
-    const now = links.iteration.monotonic
-    const open = constraintsFor(this.#components, template, route, setbacks?.refusals)
-    if (
-      formerPeer !== undefined &&
-      (send.wanted?.peer ?? formerPeer) === formerPeer &&
-      !links.reconnections.isReconnecting(formerPeer)
-    ) {
-      const former = router.choose(name, type, now, { ...send.wanted, peer: formerPeer })
-      if (former !== undefined) return former
-    }
-    const avoid = setbacks?.member
-    return router.choose(name, type, now, avoid === undefined ? open : { ...open, avoid })
+  /** The worker that may have handled the message, if it can take the copy now. */
+  #formerWorker(send: S, peer: string): Member | undefined {
+    const { template, wanted } = send
+    if ((wanted?.peer ?? peer) !== peer || this.#components.links.reconnections.isReconnecting(peer)) return undefined
+    const member = admit(this.#components, 'message', template, wanted, { ...wanted, peer })
+    return typeof member === 'string' ? undefined : member
   }
 
-  #resolve(send: S, route: RouteConstraints | undefined): void {
-    const { router, resolver, links } = this.#components
-    const { name } = send.template
-    const type = limitTypeOf(send.template)
-    send.accepted ||= router.throttled(name, type, links.iteration.monotonic, route)
-    const failed = (error: unknown): void => {
-      send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN' || resolver.placed.lacksHost(name, send.constraints)
-      if (send.state === 'in-flight') this.#owner.notFound(send, error)
+  /** Returns undefined if the message now waits, or has been handed to the owner. */
+  #admit(send: S): Member | undefined {
+    const { router, links } = this.#components
+    const { template, setbacks, formerPeer } = send
+    const former = formerPeer === undefined ? undefined : this.#formerWorker(send, formerPeer)
+    if (former !== undefined) return former
+    const route = routeOf(router, send, links.iteration.monotonic)
+    const open = constraintsFor(this.#components, template, route, setbacks?.refusals)
+    const avoid = setbacks?.member
+    const member = admit(this.#components, 'message', template, send.wanted, avoid ? { ...open, avoid } : open)
+    if (typeof member !== 'string') return member
+    this.#waitOut(member, send, route)
+    return undefined
+  }
+
+  #waitOut(obstacle: Obstacle, send: S, route: RouteConstraints | undefined): void {
+    const { resolver } = this.#components
+    const { template } = send
+    const { name } = template
+    const again = (): void => this.find(send)
+    if (obstacle === 'instance-lost') this.#owner.notFound(send, reconnectingError(name))
+    else if (obstacle === 'throttled') {
+      send.accepted = true
+      resolver.onSlot(name, limitTypeOf(template), route, again, senderOf(template.attributes))
+    } else {
+      // A host beyond the membership view is better than a wait for one that is absent.
+      resolver.find(name, route).then(again, (error: unknown) => {
+        send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN' || resolver.placed.lacksHost(name, send.constraints)
+        if (send.state === 'in-flight') this.#owner.notFound(send, error)
+      })
     }
-    resolver.find(name, type, route, () => this.find(send), failed, senderOf(send.template.attributes))
   }
 }

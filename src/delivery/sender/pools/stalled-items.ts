@@ -270,7 +270,7 @@ export class StalledItems {
     if (hasChanged) this.#resume([stall])
     else if (stall.reason === 'no-handler' || stall.reason === 'unreachable') void resolver.widen(item.template.name)
     // A lookup adds what it finds to the router, which calls `changed`.
-    else resolver.resolve(item.template.name, undefined, item.wanted).catch(() => {})
+    else resolver.resolve(item.template.name, item.wanted).catch(() => {})
   }
 
   #expire(stall: Stall, now: number): void {

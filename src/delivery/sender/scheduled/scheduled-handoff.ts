@@ -146,7 +146,7 @@ export class ScheduledHandoff {
   async #copiesForAll(template: Template, draft: Draft): Promise<Copy[]> {
     const { resolver, totalOrder } = this.#components
     const { name } = template
-    if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined)
+    if (resolver.recipients(name).length === 0) await resolver.resolve(name)
     const members = matchingMembers(resolver.recipients(name), template)
     resolver.reportSkipped(name, template)
     const id = draft.idText
