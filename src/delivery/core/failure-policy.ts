@@ -40,6 +40,22 @@ export type Outcome =
   /** No retry can succeed, and the fault lies in the call itself. */
   | 'invalid'
 
+/**
+ * Where an item goes after an answer that proves that no handler has run. Messages and requests take a detour at once and
+ * for free. The outcome applies only when no such destination is left.
+ */
+export type Detour =
+  /** The worker is busy. The item waits in its pool's backlog until a worker offers a slot. */
+  | 'offer'
+  /** The node no longer hosts the agent. */
+  | 'other-instance'
+  /** The node has no handler for the type. */
+  | 'other-handler'
+  /** The node is full. */
+  | 'other-node'
+  /** The instance's contract rejects the data. During a deployment, another instance may accept it. */
+  | 'other-contract'
+
 /** What happens to the item. After `wait` it runs when a worker can take it, and after `retry` when a delay has passed. */
 export type Verdict = 'wait' | 'retry' | 'exhausted' | 'poison' | 'fail'
 
@@ -86,20 +102,22 @@ const CAUSED_BLOCK = 3
 /** Bounds the memory of an item with a high retry limit. */
 const MAX_REMEMBERED_FAILURES = 32
 
+type Setback = readonly [code: ErrorCode, outcome: Outcome, detour?: Detour]
+
 /** The codes that the mesh itself answers with. Any other code, and any error that a handler threw, is a failure. */
-const OUTCOME_BY_CODE: ReadonlyMap<string, Outcome> = new Map<ErrorCode, Outcome>([
-  ['ERR_RETURNED', 'not-started'],
-  ['ERR_NO_RESPONDERS', 'not-started'],
-  ['ERR_NO_HANDLER', 'not-started'],
+const SETBACKS: readonly Setback[] = [
+  ['ERR_RETURNED', 'not-started', 'offer'],
+  ['ERR_NO_RESPONDERS', 'not-started', 'other-instance'],
+  ['ERR_NO_HANDLER', 'not-started', 'other-handler'],
   ['ERR_CIRCUIT_OPEN', 'not-started'],
   ['ERR_PEER_UNREACHABLE', 'not-started'],
-  ['ERR_BACKPRESSURE', 'not-started'],
+  ['ERR_BACKPRESSURE', 'not-started', 'other-node'],
   ['ERR_LIMIT', 'not-started'],
   ['ERR_NO_QUORUM', 'not-started'],
   ['ERR_NO_CONSENSUS', 'not-started'],
   ['ERR_VOIDED', 'not-started'],
-  ['ERR_QUEUE_FULL', 'shed'],
-  ['ERR_OVERLOADED', 'shed'],
+  ['ERR_QUEUE_FULL', 'shed', 'other-node'],
+  ['ERR_OVERLOADED', 'shed', 'other-node'],
   ['ERR_STORAGE', 'shed'],
   ['ERR_POSTPONED', 'postponed'],
   ['ERR_INTERRUPTED', 'interrupted'],
@@ -109,7 +127,7 @@ const OUTCOME_BY_CODE: ReadonlyMap<string, Outcome> = new Map<ErrorCode, Outcome
   ['ERR_WORKER_LOST', 'crashed'],
   ['ERR_TERMINATED', 'refused'],
   ['ERR_POISON', 'refused'],
-  ['ERR_VALIDATION', 'refused'],
+  ['ERR_VALIDATION', 'refused', 'other-contract'],
   ['ERR_FENCED', 'refused'],
   ['ERR_MESSAGE_TOO_LARGE', 'invalid'],
   ['ERR_UNREPRESENTABLE', 'invalid'],
@@ -117,7 +135,8 @@ const OUTCOME_BY_CODE: ReadonlyMap<string, Outcome> = new Map<ErrorCode, Outcome
   ['ERR_UNSUPPORTED', 'invalid'],
   ['ERR_FORBIDDEN', 'invalid'],
   ['ERR_UNTRUSTED', 'invalid']
-])
+]
+const SETBACK_BY_CODE: ReadonlyMap<string, Setback> = new Map(SETBACKS.map((setback) => [setback[0], setback]))
 
 const OUTCOME_OF_LOSS: Readonly<Record<RunState, Outcome>> = {
   unsent: 'not-started',
@@ -132,10 +151,18 @@ export function codeOf(error: unknown): string {
   return (error as { code?: string }).code ?? 'ERR_HANDLER'
 }
 
+function setbackOf(error: unknown): Setback | undefined {
+  return wasThrown(error) ? undefined : SETBACK_BY_CODE.get(codeOf(error))
+}
+
 /** The outcome of an attempt that the worker, or this node, ended with an error. */
 export function outcomeOfError(error: unknown): Outcome {
-  if (wasThrown(error)) return 'failed'
-  return OUTCOME_BY_CODE.get(codeOf(error)) ?? 'failed'
+  return setbackOf(error)?.[1] ?? 'failed'
+}
+
+/** Undefined if the error gives no reason to try elsewhere before its outcome is charged. */
+export function detourOf(error: unknown): Detour | undefined {
+  return setbackOf(error)?.[2]
 }
 
 /** The outcome of an attempt that ended without an answer. */

@@ -1,10 +1,10 @@
 /** Applies the failure policy to requests: decides whether a failed attempt is repeated, and where it waits. */
 
-import { type MeshError, wasThrown } from '../../../protocols/errors.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import { isUntried } from '../../routing/core/candidates.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import { Charges, codeOf, type Outcome, outcomeOfError } from '../core/failure-policy.ts'
+import { Charges, detourOf, type Outcome, outcomeOfError } from '../core/failure-policy.ts'
 import { acquitSurvivors, lossOf, wasAlreadyGone } from '../core/worker-loss.ts'
 import { hasCode } from '../failures.ts'
 import { attempted, type CallerComponents, type OpenCall, type OutgoingRequest, streamOf } from './outgoing-request.ts'
@@ -13,6 +13,9 @@ import { attempted, type CallerComponents, type OpenCall, type OutgoingRequest, 
 const MAX_MISSES = 4
 /** Workers that a request passes because they lack its type and have not announced that. */
 const MAX_LACKING = 16
+
+/** How the next attempt of a request differs from the last. Undefined if there is none. */
+type Changes = Partial<OutgoingRequest> | undefined
 
 /**
  * The outcome of a request that ended with this error. `wasGone` says that the worker had fallen silent before the
@@ -38,60 +41,72 @@ export function failOver(
   sentAt: number
 ): OutgoingRequest | undefined {
   // A streamed request body cannot be replayed.
-  if (streamOf(failed.data) !== undefined || wasThrown(error)) return undefined
+  if (streamOf(failed.data) !== undefined) return undefined
+  const changes = changesFor(components, failed, call, member, error, sentAt)
+  if (changes === undefined) return undefined
+  const request = { ...failed, waitsFor: undefined, copied: false, data: call.data, ...changes }
+  if (failed.options.timeout === undefined && request.timeout !== undefined && call.wasDelayed)
+    request.deadline = components.clock.monotonic() + request.timeout
+  return request
+}
+
+function changesFor(
+  components: CallerComponents,
+  request: OutgoingRequest,
+  call: OpenCall,
+  member: Member,
+  error: unknown,
+  sentAt: number
+): Changes {
   const { router, clock, limits } = components
-  const { template, options } = failed
-  const request = { ...failed, waitsFor: undefined, copied: false }
-  if (options.timeout === undefined && request.timeout !== undefined && call.wasDelayed)
-    request.deadline = clock.monotonic() + request.timeout
-  const code = codeOf(error)
+  const { template, options } = request
+  const { peer } = member.target.locality
   const now = clock.monotonic()
-  if (code === 'ERR_RETURNED') return { ...request, data: call.data, waitsFor: 'offer', backlogged: true }
-  if (code === 'ERR_NO_HANDLER') {
-    router.lacks(member, template, template.instance !== undefined, now)
-    const lacking = (request.lacking ?? 0) + 1
-    return lacking > MAX_LACKING ? undefined : { ...request, data: call.data, lacking, waitsFor: 'handler', error }
+  switch (detourOf(error)) {
+    case 'offer':
+      return { waitsFor: 'offer', backlogged: true }
+    case 'other-instance':
+      return missed(components, request, error)
+    case 'other-handler': {
+      router.lacks(member, template, template.instance !== undefined, now)
+      const lacking = (request.lacking ?? 0) + 1
+      return lacking > MAX_LACKING ? undefined : { lacking, waitsFor: 'handler', error }
+    }
+    case 'other-node': {
+      const { refusals = new RefusedHosts() } = request
+      return refusals.add(member, template.attributes.type, now, options.constraints) ? { refusals } : undefined
+    }
+    case 'other-contract': {
+      // Routing repeats an instance only if the others are unreachable.
+      const { rejectedBy: before = [] } = request
+      const rejectedBy = [...before, peer]
+      const elsewhere = isUntried(member, before) && router.hasUntried(template, now, options.constraints, rejectedBy)
+      return elsewhere ? { rejectedBy } : undefined
+    }
   }
-  if (code === 'ERR_VALIDATION') {
-    // During a deployment, another instance may have a contract that accepts the data. Routing repeats an instance only
-    // if the others are unreachable.
-    const { rejectedBy: before = [] } = request
-    const rejectedBy = [...before, member.target.locality.peer]
-    const elsewhere = isUntried(member, before) && router.hasUntried(template, now, options.constraints, rejectedBy)
-    return elsewhere ? { ...request, data: call.data, rejectedBy } : undefined
+  const isUnreachable = hasCode(error, 'ERR_PEER_UNREACHABLE')
+  const isLost = isUnreachable || hasCode(error, 'ERR_LINK_CLOSED')
+  const lost = isLost ? { lostOn: [...new Set(request.lostOn).add(peer)] } : undefined
+  if (isLost && (!call.transmitted || (isUnreachable && options.idempotent))) {
+    const miss = missed(components, request, error)
+    return miss && { ...lost, ...miss }
   }
-  if (code === 'ERR_QUEUE_FULL' || code === 'ERR_OVERLOADED' || code === 'ERR_BACKPRESSURE') {
-    const refusals = request.refusals ?? new RefusedHosts()
-    const elsewhere = refusals.add(member, template.attributes.type, now, options.constraints)
-    return elsewhere ? { ...request, data: call.data, refusals } : undefined
-  }
-  const isLost = code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE'
-  if (isLost) request.lostOn = [...new Set(request.lostOn).add(member.target.locality.peer)]
-  if (code === 'ERR_NO_RESPONDERS' || (isLost && !call.transmitted))
-    return missed(components, request, call.data, error)
-  if (!options.idempotent || !(isLost || code === 'ERR_INTERRUPTED')) return undefined
-  if (code === 'ERR_PEER_UNREACHABLE') return missed(components, request, call.data, error)
-  const charges = request.charges ?? new Charges()
+  if (!options.idempotent || !(isLost || hasCode(error, 'ERR_INTERRUPTED'))) return undefined
+  const { charges = new Charges() } = request
   acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
   const policy = { maxRetries: 0, maxCrashes: limits.maxCrashes, durable: false, repeatable: true }
-  const worker = lossOf(member, request.attempt)
   const outcome = outcomeOfRequest(error, wasAlreadyGone(member, now - sentAt, limits.failureTimeout), call.started)
-  if (charges.judge(outcome, worker, now, policy) !== 'wait') return undefined
+  if (charges.judge(outcome, lossOf(member, request.attempt), now, policy) !== 'wait') return undefined
   const attempt = request.attempt + 1
   const overrides = attempted(options.overrides, attempt)
-  return { ...request, data: call.data, charges, attempt, misses: 0, options: { ...options, overrides } }
+  return { ...lost, charges, attempt, misses: 0, options: { ...options, overrides } }
 }
 
 /** Follows an attempt that no worker has started. */
-function missed(
-  { resolver }: CallerComponents,
-  request: OutgoingRequest,
-  data: unknown,
-  error: unknown
-): OutgoingRequest | undefined {
+function missed({ resolver }: CallerComponents, request: OutgoingRequest, error: unknown): Changes {
   const misses = (request.misses ?? 0) + 1
-  if (misses < MAX_MISSES) return { ...request, data, misses }
+  if (misses < MAX_MISSES) return { misses }
   const { template, options } = request
   if (options.stage === undefined && !resolver.placed.has(template.name, options.constraints)) return undefined
-  return { ...request, data, misses: 0, waitsFor: options.stage === undefined ? 'host' : 'worker', error }
+  return { misses: 0, waitsFor: options.stage === undefined ? 'host' : 'worker', error }
 }

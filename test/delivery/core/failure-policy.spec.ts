@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { type ErrorCode, MeshError, RemoteError } from '../../../protocols/errors.ts'
 import {
   Charges,
+  type Detour,
+  detourOf,
   type FailureLimits,
   isConfirmedUnhandled,
   isWorkerFault,
@@ -59,6 +61,22 @@ describe('the outcome of an attempt', () => {
   it('is a failure for any other error', () => {
     for (const error of [remote('ERR_TIMEOUT'), remote('ENOENT'), new Error('broken')])
       assert.equal(outcomeOfError(error), 'failed')
+  })
+
+  it('allows a detour only after the answers that prove that no handler has run', () => {
+    const detours: Partial<Record<ErrorCode, Detour>> = {
+      ERR_RETURNED: 'offer',
+      ERR_NO_RESPONDERS: 'other-instance',
+      ERR_NO_HANDLER: 'other-handler',
+      ERR_QUEUE_FULL: 'other-node',
+      ERR_OVERLOADED: 'other-node',
+      ERR_BACKPRESSURE: 'other-node',
+      ERR_VALIDATION: 'other-contract'
+    }
+    for (const code of [...codes.flatMap(([, group]) => group), 'ERR_TIMEOUT'] as const) {
+      assert.equal(detourOf(remote(code)), detours[code], code)
+      assert.equal(detourOf(remote(code, true)), undefined, code)
+    }
   })
 
   it('is a loss of contact after a local timeout, but not after a handler timeout', () => {

@@ -18,7 +18,7 @@ import type { CallOutcome } from '../../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../../routing/core/refused-hosts.ts'
 import { ANY_INSTANCE, type Member } from '../../../routing/core/target-group.ts'
 import { reconnectingError } from '../../../routing/errors.ts'
-import { codeOf, type Outcome, outcomeOfError, outcomeOfLoss } from '../../core/failure-policy.ts'
+import { codeOf, detourOf, type Outcome, outcomeOfError, outcomeOfLoss } from '../../core/failure-policy.ts'
 import { Outbox } from '../../core/outbox.ts'
 import { acquitSurvivors, processOf, WorkerLoss } from '../../core/worker-loss.ts'
 import { hasCode, isSilence, poisoned, undelivered } from '../../failures.ts'
@@ -322,18 +322,20 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   failed(attempt: Attempt<S>, error: unknown, delay: number | undefined): void {
     const { send, member, loss, run } = attempt
     const { history } = send
+    const detour = detourOf(error)
     history.error = error
     if (run === 'unsent') history.loss?.notSent(member)
     else if (loss === undefined) history.loss = undefined
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else if (loss !== undefined) this.#lost(attempt, error)
     else if (error === LINK_FULL) this.#finder.find(send)
-    else if (hasCode(error, 'ERR_RETURNED')) this.#returned(send)
-    else if (hasCode(error, 'ERR_NO_HANDLER')) this.#lacksHandler(send, member, error)
-    else if (hasCode(error, 'ERR_NO_RESPONDERS') && member.instance === ANY_INSTANCE && !this.#mayWait(send)) {
+    else if (detour === 'offer') this.#returned(send)
+    else if (detour === 'other-handler') this.#lacksHandler(send, member, error)
+    else if (detour === 'other-instance' && member.instance === ANY_INSTANCE && !this.#mayWait(send)) {
       // The route was a guess, so the name may have no host at all.
       this.#charge(send, 'shed', error, undefined, attempt)
-    } else if (!this.#goesElsewhere(attempt, error)) this.judge(send, outcomeOfError(error), error, delay, attempt)
+    } else if (detour !== 'other-node' || !this.#goesElsewhere(attempt))
+      this.judge(send, outcomeOfError(error), error, delay, attempt)
   }
 
   #returned(send: S): void {
@@ -388,8 +390,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   }
 
   /** A message that one node has shed is offered to the others at once, and only then charged. */
-  #goesElsewhere({ send, member }: Attempt<S>, error: unknown): boolean {
-    if (!SHED_CODES.some((code) => hasCode(error, code))) return false
+  #goesElsewhere({ send, member }: Attempt<S>): boolean {
     const { history, template } = send
     const now = this.#components.links.iteration.monotonic
     history.refusals ??= new RefusedHosts()
@@ -411,10 +412,10 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     this.#charge(send, wasDraining ? 'interrupted' : outcome, error, delay, attempt)
   }
 
-  /** During a deployment, another instance may have a contract that accepts the data. */
-  #offersElsewhere(send: S, error: unknown, now: number): boolean {
+  /** Sends a message that a contract has rejected to an instance that has not seen it, if there is one. */
+  #offersElsewhere(send: S, now: number): boolean {
     const { template, attempt, history } = send
-    if (!hasCode(error, 'ERR_VALIDATION') || attempt === undefined || template.group !== undefined) return false
+    if (attempt === undefined || template.group !== undefined) return false
     history.rejectedBy = [...(history.rejectedBy ?? []), attempt.peer]
     if (this.stopped || !this.#components.router.hasUntried(template, now, send.wanted, history.rejectedBy))
       return false
@@ -435,7 +436,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const now = clock.monotonic()
     history.error = error
     history.member = attempt?.member ?? history.member
-    if (outcome === 'refused' && this.#offersElsewhere(send, error, now)) return
+    if (outcome === 'refused' && detourOf(error) === 'other-contract' && this.#offersElsewhere(send, now)) return
     if (outcome === 'crashed') acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
     if (outcome === 'failed') {
       this.#handlerFailed(send, error, delay, attempt)
@@ -531,8 +532,6 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     }
   }
 }
-
-const SHED_CODES: readonly ErrorCode[] = ['ERR_QUEUE_FULL', 'ERR_OVERLOADED', 'ERR_BACKPRESSURE']
 
 function mayHaveArrived(attempt: JudgedAttempt<PendingSend> | undefined): boolean {
   return attempt?.loss !== undefined && attempt.run !== 'unsent'
