@@ -322,7 +322,7 @@ export class PubSub {
     this.#check()
     if (reader.subscription !== undefined) return this.#subscriptions.letters.replay(reader, message)
     const { agent: queue } = reader
-    // In release 0.2.0, a leader stored the dead letters of replicated publications on its own disk.
+    // Such a letter is on this node's disk if the group could not keep it, or if release 0.2.0 stored it.
     if (message.guarantee?.replicated && this.#replicated.topics.isMember) {
       const bytes = encodeReplay(message, this.context.clock.now())
       const { publisher } = this.#replicated.topics
