@@ -223,7 +223,7 @@ export type { Counters } from './telemetry/core/counters.ts'
 export type { Logger, LogLevel } from './telemetry/log.ts'
 export type { Metric, Sample } from './telemetry/metric.ts'
 
-// Former names, kept for compatibility.
+// Types that the declarations above mention.
 
 export type { Endpoint as DatagramEndpoint } from '../protocols/datagram/messages.ts'
 export type { Grant as DelegationGrant, Holder as DelegationHolder } from '../protocols/delegation/messages.ts'

@@ -12,8 +12,6 @@ export type Sign = (input: Uint8Array) => Uint8Array
 export interface Statement<T> {
   /** The decoded fields that the signature covers. */
   readonly claims: T
-  /** @deprecated Use `claims`. */
-  readonly said: T
   readonly signer: string
   readonly input: Uint8Array
   readonly signature: Uint8Array
@@ -33,7 +31,7 @@ export function signCertificate(certificate: Certificate, sign: Sign): Uint8Arra
 export function readCertificate(blob: Uint8Array): Statement<Certificate> {
   const [bytes, signature] = blobs.decode(blob)
   const claims = certificates.decode(bytes)
-  return { claims, said: claims, signer: claims.peer, input: inputOf(CERTIFICATE_DOMAIN, bytes), signature }
+  return { claims, signer: claims.peer, input: inputOf(CERTIFICATE_DOMAIN, bytes), signature }
 }
 
 export function signRevocation(revocation: Revocation, sign: Sign): Uint8Array {
@@ -44,7 +42,7 @@ export function signRevocation(revocation: Revocation, sign: Sign): Uint8Array {
 export function readRevocation(blob: Uint8Array): Statement<Revocation> {
   const [bytes, signature] = blobs.decode(blob)
   const claims = revocations.decode(bytes)
-  return { claims, said: claims, signer: claims.issuer, input: inputOf(REVOCATION_DOMAIN, bytes), signature }
+  return { claims, signer: claims.issuer, input: inputOf(REVOCATION_DOMAIN, bytes), signature }
 }
 
 function signed(domain: string, bytes: Uint8Array, sign: Sign): Uint8Array {

@@ -3,8 +3,6 @@
 /** Protocol id for requesting group keys from a publisher. Uses the `control` lane. */
 export const SEALED = '/phoenix/sealed/1.0.0'
 
-/** The link feature of a node that accepts an expired certificate in answer to `who`. */
-export const EXPIRED_KEYS_FEATURE = 'expired-keys'
 /** The code of a `refusal` for a revoked key of the publisher. */
 export const REVOKED = 'ERR_REVOKED'
 

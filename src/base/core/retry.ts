@@ -23,8 +23,8 @@ export interface RetryPolicy {
   /** How long transient errors cost no retry. */
   retryFor?: number | undefined
   /**
-   * Those of `DEFAULTED_OPTIONS` that the caller has set. The others hold defaults, which a handler may replace. A sender
-   * of 0.3.0 does not tell them apart, so without the list all of them count as set.
+   * Those of `DEFAULTED_OPTIONS` that the caller has set. The others hold defaults, which a handler may replace. Work that
+   * 0.3.0 has stored has no such list, so all of its options count as set.
    */
   explicit?: readonly string[] | undefined
   /** Each delay is a random part of its value, even if `retryDelay` is set. */

@@ -101,7 +101,7 @@ export class DirectUpgrades {
     const answer = await untilAborted(answering, 'The probe', AbortSignal.timeout(ROUND_MS))
     if (answer === undefined) return
     this.#hooks.onDirect(id.toString())
-    // A peer that lacks the probe's protocol does not reopen its gossipsub stream either.
+    // A plain libp2p host lacks the probe's protocol, and does not reopen its gossipsub stream either.
     if (!('connections' in answer)) return
     for (const connection of this.#open(id, false)) {
       if (!connection.streams.every(({ protocol }) => protocol === CONNECTION_CHECK || GOSSIP.test(protocol))) continue

@@ -95,7 +95,6 @@ function guaranteeOf({ delivery }: Characteristics, type: string, pattern: Patte
   if (pattern === 'request-response')
     return { chosen: delivery, reason: 'a request gets one reply or an error, and the caller retries' }
   const isImplied = delivery === characteristicsOf(type).delivery
-  // The examples of release 0.1.0 print this text.
   return { chosen: delivery, reason: isImplied ? `implied by the type ${type}` : 'the message asks for it' }
 }
 

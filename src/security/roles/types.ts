@@ -29,7 +29,7 @@ export interface RevocationListStatus {
   lists: { authority: string; issued: number; entries: number }[]
   /** Why lists in this node's files are not passed on. */
   problems: string[]
-  /** The names of the members that take no lists from peers, because they have no `ca` or run 0.4.0 or earlier. */
+  /** The names of the members that take no lists from peers, because they have no `ca`. */
   unable: string[]
   /** The names of the members that hold other lists than this node. */
   differing: string[]

@@ -30,7 +30,7 @@ export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
   /** A rejection is sent to the peer. `ERR_LIMIT` sends nothing, so that the peer retries. */
-  readonly answer: (peer: string, question: SealedRequest, features: readonly string[]) => Promise<SealedResponse>
+  readonly answer: (peer: string, question: SealedRequest) => Promise<SealedResponse>
 }
 
 interface PendingRequest {
@@ -126,8 +126,7 @@ export class SealedExchange implements LinkHandler {
     if (this.#answering.of(peer) >= MAX_CONCURRENT_REQUESTS) return
     this.#answering.add(peer, 1)
     try {
-      const features = Array.isArray(link.reader?.features) ? link.reader.features : []
-      const answer = await this.#components.answer(peer, question as SealedRequest, features)
+      const answer = await this.#components.answer(peer, question as SealedRequest)
       send(link, { ...answer, ask } as SealedMessage)
     } catch (error) {
       const { code = 'ERR_UNTRUSTED', message } = error as MeshError

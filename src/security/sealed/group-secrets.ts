@@ -230,7 +230,7 @@ export class GroupSecrets {
   }
 }
 
-/** The prefix of the agent key's id that a group key belongs to. Ids of earlier releases are random and match none. */
+/** The prefix of the agent key's id that a group key belongs to. Stored ids of 0.1.0 are random and match none. */
 export function agentKeyOf(groupKeyId: Uint8Array): string {
   return Buffer.from(groupKeyId).toString('base64url').slice(0, ID_PREFIX_LENGTH)
 }

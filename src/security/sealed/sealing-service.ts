@@ -1,7 +1,7 @@
 /** Assembles end-to-end protection for publications and rumours: sealer, opener and group key exchange. */
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import { EXPIRED_KEYS_FEATURE, REVOKED } from '../../../protocols/sealed/constants.ts'
+import { REVOKED } from '../../../protocols/sealed/constants.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -72,7 +72,7 @@ export class SealingService {
     this.#exchange.stop()
   }
 
-  async #answer(peer: string, question: SealedRequest, features: readonly string[]): Promise<SealedResponse> {
+  async #answer(peer: string, question: SealedRequest): Promise<SealedResponse> {
     if (question.kind === 'leave') {
       this.secrets.left(peer, question)
       return { kind: 'left' }
@@ -82,12 +82,11 @@ export class SealingService {
       return { kind: 'refusal', code: REVOKED, message: "The publishing agent's key was revoked." }
     }
     if (question.kind === 'ask') return this.secrets.give(peer, question)
-    return { kind: 'certificate', blob: this.#certificate(question.key, features)?.blob }
+    return { kind: 'certificate', blob: this.#certificate(question.key)?.blob }
   }
 
-  /** An earlier release takes a message with an expired certificate for a forgery, and one with none for unsigned. */
-  #certificate(key: string, features: readonly string[]): KeyCertificate | undefined {
-    if (!features.includes(EXPIRED_KEYS_FEATURE)) return this.#keys.ownById(key)?.certificate
+  /** Also returns an expired certificate, because retained publications outlive their key. */
+  #certificate(key: string): KeyCertificate | undefined {
     const certificate = this.#keys.cached(key) ?? this.#keys.archived(key)
     return certificate && !this.#keys.isRevoked(certificate.peer, key) ? certificate : undefined
   }

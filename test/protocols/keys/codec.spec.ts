@@ -54,7 +54,6 @@ describe('the keys codec', () => {
         const noted = (signed: Uint8Array): Uint8Array => sign((input = signed))
         const read = readCertificate(signCertificate(vouched, noted))
         assert.deepEqual(read.claims, vouched)
-        assert.equal(read.said, read.claims, 'the deprecated alias')
         assert.deepEqual([read.signer, Buffer.compare(read.input, input!)], [vouched.peer, 0])
         assert.deepEqual(readRevocation(signRevocation(revoked, noted)).claims, revoked)
       })

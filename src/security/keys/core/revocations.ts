@@ -18,7 +18,7 @@ export interface SignedRevocation extends Revocation {
   readonly isNonMember: boolean
 }
 
-/** When a revocation may be forgotten. Earlier releases let `until` end with the key, whose messages last longer. */
+/** When a revocation may be forgotten. In one stored by 0.1.0, `until` ends with the key, whose messages last longer. */
 export function expiryOf({ at, until }: Revocation): number {
   return Math.max(until, at + REVOCATION_MS)
 }
