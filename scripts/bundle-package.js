@@ -4,7 +4,7 @@
 //
 // Each module is in exactly one chunk, so all entry points share its classes and state. Dynamic imports stay lazy. Names
 // are kept, and `node --enable-source-maps` shows the original files in stack traces.
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { dirname, relative, resolve } from 'node:path'
 import { transform } from 'esbuild'
