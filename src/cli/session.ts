@@ -67,9 +67,7 @@ export async function openRunningSession(cli: Cli, flags: SessionFlags, feature:
 /** Throws `ERR_UNSUPPORTED` if a process holds a folder whose control socket does not answer. */
 async function refuseSilentNode(data: string): Promise<void> {
   if (!(await isLocked(data))) return
-  const message =
-    `A process is using the data folder ${data}, but it has no control socket. If it calls createNode() of an earlier ` +
-    'release, upgrade phoenix-mesh there and restart it. Otherwise look for control-unavailable in its log.'
+  const message = `A process is using the data folder ${data}, but it has no control socket. Look for control-unavailable in its log.`
   throw new MeshError('ERR_UNSUPPORTED', message, { details: { data } })
 }
 

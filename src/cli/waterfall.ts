@@ -27,7 +27,7 @@ export function drawTrace(trace: Trace): string {
 }
 
 function unansweredBy(nodes: number): string {
-  return `${plural(nodes, 'node')} did not answer, run${nodes === 1 ? 's' : ''} an old release or denied the admin permission.`
+  return `${plural(nodes, 'node')} did not answer or denied the admin permission.`
 }
 
 function barOf({ start, duration, queued = 0 }: Row, trace: Trace): string {

@@ -99,13 +99,13 @@ describe('commands and the node of a program', () => {
     assert.match((await within(['peers', '--data', folder.path])).stderr, /no control socket.*control-unavailable/)
   })
 
-  it('advise an upgrade if the folder is locked but has no control socket', async () => {
+  it('say that the folder is locked, if it has no control socket', async () => {
     await using folder = await temporaryFolder()
     await using _lock = await lockFolder(folder.path)
     for (const command of ['peers', 'counters']) {
       const { code, stderr } = await within([command, '--data', folder.path])
       assert.equal(code, 1)
-      assert.match(stderr, /^ERR_UNSUPPORTED: A process is using the data folder .* upgrade phoenix-mesh/)
+      assert.match(stderr, /^ERR_UNSUPPORTED: A process is using the data folder .* has no control socket/)
     }
   })
 

@@ -341,16 +341,6 @@ describe('phoenix jobs', function () {
       assert.match((await schedules(command, HOSTILE)).stderr, /^ERR_NO_JOB/)
   })
 
-  it('works with a node of an earlier release, and sends it no filter that it would ignore', async () => {
-    await using old = await temporaryFolder()
-    const job = { agent: 'a', id: 'b', state: 'waiting' }
-    await using _ = await serveControl(old.path, { job: () => job, jobs: async function* () {}, retryJob: () => null })
-    const jobs = (line: string) => within(['jobs', ...line.split(' '), '--data', old.path])
-    for (const line of ['show a b', 'list --agent a', 'retry a b']) assert.equal((await jobs(line)).code, 0, line)
-    for (const line of ['list --type t', 'retry a b --discard-steps', 'purge --all'])
-      assert.match((await jobs(line)).stderr, /^ERR_UNSUPPORTED/)
-  })
-
   it('shows progress, and the count so far on Ctrl-C [slow]', async () => {
     await using slow = await temporaryFolder()
     const aborted = Promise.withResolvers<unknown>()

@@ -24,8 +24,8 @@ const WEBSOCKET_REMEDY =
 interface Running {
   readonly multiaddrs: readonly string[]
   readonly reachability?: Reachability
-  /** Its bootstrap addresses or file. Earlier releases do not report them. */
-  readonly bootstrap?: readonly string[]
+  /** Its bootstrap addresses or file. */
+  readonly bootstrap: readonly string[]
 }
 
 /** Checks that each port is free or used by this data folder's node. */
@@ -143,12 +143,11 @@ export const bootstrap: Check = async (config, signal, enrolment) => {
 /** The running node may have been started with other flags. Its peers show whether it has joined. */
 async function runningBootstrap(dataDir: string | undefined): Promise<Finding> {
   const running = await runningNode(dataDir)
-  if (running === undefined || running.bootstrap?.length === 0) {
+  if (running === undefined || running.bootstrap.length === 0) {
     return ok('bootstrap', 'none: this node is the first of its mesh')
   }
   const peers = (await askRunningNode<unknown[]>(dataDir, 'peers')) ?? []
   const sees = `sees ${plural(peers.length, 'other node')}`
-  if (running.bootstrap === undefined) return ok('bootstrap', `none given to this command; the running node ${sees}`)
   const found = `the running node was started with ${running.bootstrap.join(', ')} and ${sees}`
   if (peers.length > 0) return ok('bootstrap', found)
   return warning('bootstrap', found, 'pass the same --bootstrap to this command, which then dials each address')

@@ -27,9 +27,8 @@ export const consensus: Register = (program, cli) => {
   action(cli, withGroup('status', 'Show the leader and log position', true), async (call) => {
     const found = (await call('consensus')) as GroupStatus[]
     const groups = found.length === 0 ? 'no group is open' : table(STATUS, found.map(statusRow))
-    // A node of an earlier release does not have this operation.
-    const plane = (await call('controlPlane').catch(() => undefined)) as ControlPlaneStatus | undefined
-    return [found, [groups, ...(plane ? controlPlaneLines(plane) : [])].join('\n')]
+    const plane = (await call('controlPlane')) as ControlPlaneStatus
+    return [found, [groups, ...controlPlaneLines(plane)].join('\n')]
   })
   const members = withGroup('members', 'List voters and learners, their progress, and whether they are in the mesh')
   action(cli, members.addHelpText('after', MEMBERS_HELP), async (call) => {

@@ -71,10 +71,7 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
     dashboardSchedules: (_, signal) => jobs.schedules(reading(signal)),
     dashboardJobs: async (params, signal) => {
       const filter = filterOf(params)
-      const page = await list(params, signal).catch((error: MeshError): JobPage => {
-        if (filter.idPrefix === undefined || error.code !== 'ERR_UNSUPPORTED') throw error
-        return { jobs: [], warning: `Only the complete ID was searched. ${error.message}` }
-      })
+      const page = await list(params, signal)
       if (filter.idPrefix === undefined || parseParameters(shape.page, params).after !== undefined) return page
       // A complete id comes first, however many newer ids begin with it.
       const exact = await search(jobs, filter.idPrefix, filter, reading(signal))

@@ -28,12 +28,12 @@ const shape = {
 /** Operations on one job reject with `ERR_NO_JOB` if it is unknown. */
 export function jobOperations(node: Node): Operations {
   const change =
-    (action: 'cancel' | 'retry', options?: { discardSteps: true }): Operation =>
+    (action: 'cancel' | 'retry'): Operation =>
     async (params, signal) => {
       const { agent, id, timeout, ...given } = parseParameters(shape.retry, params)
       const changed = await (action === 'cancel'
         ? cancelJob(node.jobs, agent, id, { timeout, signal })
-        : node.jobs.retry(agent, id, { ...given, ...options, timeout, signal }))
+        : node.jobs.retry(agent, id, { ...given, timeout, signal }))
       if (changed) return changed === true ? null : { state: changed }
       throw unchangedError(await requireJob(node.jobs, { agent, id }, { timeout, signal }), action)
     }
@@ -52,7 +52,6 @@ export function jobOperations(node: Node): Operations {
   const changeLimit = (action: 'limit' | 'unlimit' | 'liftHolds'): Operation =>
     call(async (options) => ({ changed: await node.jobs[action](...splitLimit(bounded(options))) }))
   return {
-    jobs: list,
     job: async (params, signal) => {
       const { agent, id, ...options } = parseParameters(shape.job, params)
       return toPrintedJob(await requireJob(node.jobs, { agent, id }, { ...options, signal }))
@@ -66,7 +65,6 @@ export function jobOperations(node: Node): Operations {
       }
     },
     cancelJob: change('cancel'),
-    retryJob: change('retry'),
     schedules: call((options) => node.jobs.schedules(options)),
     schedule: call(async (options, name) => {
       const schedule = await requireSchedule(node.jobs, name, { ...options, data: true })
@@ -76,9 +74,7 @@ export function jobOperations(node: Node): Operations {
       if (await node.jobs.unschedule(name, options)) return { name, deleted: true }
       throw noSchedule(name)
     }),
-    // A node of an earlier release lacks these three, whereas it would ignore a new parameter of `jobs` or `retryJob`.
     'jobs.list': list,
-    'jobs.restart': change('retry', { discardSteps: true }),
     'jobs.retry': change('retry'),
     'jobs.notify': (params, signal) => {
       const { agent, id, name, data, notificationId, timeout } = parseParameters(shape.notify, params)

@@ -134,8 +134,6 @@ export function operationsOf(node: Node): Operations {
       for await (const reply of replies) yield toPlainMessage(reply)
     },
     send,
-    // A node of an earlier release has no operation of this name, so it cannot store the job on its own disk instead.
-    sendReplicated: send,
     cancel: async (params, signal) => (await sender(signal)).cancel(parseParameters(shape.cancel, params).id),
     gather: async function* (params, signal) {
       const { data, options, ...to } = parseParameters(shape.send, params)

@@ -6,10 +6,12 @@ import { basename } from 'node:path'
 import { toJson } from '../../../protocols/envelope/json/json.ts'
 import { Kind, survey } from '../../../protocols/envelope/values/kinds.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { incompatible, PROTOCOL_LEVEL, type Version } from '../../../protocols/level.ts'
+import { abortable } from '../../base/deadline.ts'
 import { LineReader } from './line-reader.ts'
 import { checkEntry, checkOwner } from './ownership.ts'
 import { controlPath, socketAddress } from './path.ts'
-import { type ErrorShape, MAX_LINE, type Request, type Response, SOCKET_CLOSED, UNKNOWN_OPERATION } from './types.ts'
+import { type ErrorShape, MAX_LINE, type Request, type Response, SOCKET_CLOSED } from './types.ts'
 
 /** The socket is paused when a call has more unread items than this. */
 const MAX_UNREAD_ITEMS = 64
@@ -24,6 +26,7 @@ export class ControlClient implements AsyncDisposable {
   readonly #socket: Socket
   readonly #calls = new Map<number, Call>()
   #id = 0
+  #levelCheck: Promise<void> | undefined
 
   constructor(socket: Socket) {
     this.#socket = socket
@@ -39,22 +42,32 @@ export class ControlClient implements AsyncDisposable {
     socket.once('close', () => this.#fail(closed()))
   }
 
-  /** Rejects with the node's error, `ERR_LINK_CLOSED` or `ERR_ABORTED`. */
+  /** Rejects with the node's error, `ERR_INCOMPATIBLE`, `ERR_LINK_CLOSED` or `ERR_ABORTED`. */
   async call(name: string, params: unknown, signal?: AbortSignal): Promise<unknown> {
-    const items = this.stream(name, params, signal)
-    for (;;) {
-      const { done, value } = await items.next()
-      if (done) return value
-    }
+    return resultOf(this.stream(name, params, signal))
   }
 
   /** Yields the call's items and returns its result. Leaving the loop cancels the call. */
   async *stream(name: string, params: unknown, signal?: AbortSignal): AsyncGenerator<unknown, unknown> {
+    this.#levelCheck ??= this.#checkLevel()
+    await abortable(this.#levelCheck, signal, aborted)
+    return yield* this.#exchange(name, params, signal)
+  }
+
+  /** A node of another level could misread the parameters of a call, so it gets none. */
+  async #checkLevel(): Promise<void> {
+    const version = (await resultOf(this.#exchange('version', null)).catch((error: MeshError) => {
+      if (error.code !== 'ERR_UNSUPPORTED') throw error
+      return { level: 0 }
+    })) as Version
+    if (version.level !== PROTOCOL_LEVEL) throw incompatible('The node', version, 'this command')
+  }
+
+  async *#exchange(name: string, params: unknown, signal?: AbortSignal): AsyncGenerator<unknown, unknown> {
     const id = ++this.#id
     const call: Call = { items: [], end: this.#socket.destroyed ? { error: closed() } : undefined, wake: () => {} }
     this.#calls.set(id, call)
-    const abort = () =>
-      this.#end(call, { error: new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.') })
+    const abort = () => this.#end(call, { error: aborted() })
     signal?.addEventListener('abort', abort)
     if (signal?.aborted) abort()
     else this.#send({ id, call: name, params })
@@ -138,6 +151,17 @@ export async function connectControl(dataDir: string): Promise<ControlClient | u
   }
 }
 
+async function resultOf(items: AsyncGenerator<unknown, unknown>): Promise<unknown> {
+  for (;;) {
+    const { done, value } = await items.next()
+    if (done) return value
+  }
+}
+
+function aborted(): MeshError {
+  return new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.')
+}
+
 function result(end: { done: unknown } | { error: Error }): unknown {
   if ('error' in end) throw end.error
   return end.done
@@ -146,9 +170,7 @@ function result(end: { done: unknown } | { error: Error }): unknown {
 /** Rebuilds the node's error, including its details. */
 function rebuilt(shape: ErrorShape): Error {
   const error = new RemoteError(shape)
-  // Earlier releases name this reason only in the message.
-  const isUnknown = shape.code === 'ERR_UNSUPPORTED' && shape.message.startsWith('this node has no operation')
-  const details = shape.details ?? (isUnknown ? { reason: UNKNOWN_OPERATION } : undefined)
+  const { details } = shape
   return details === undefined ? error : Object.defineProperty(error, 'details', { value: details })
 }
 
@@ -159,7 +181,7 @@ function closed(cause?: unknown): MeshError {
   })
 }
 
-/** Parameters with bigints or bytes use tagged forms under another key, so an older node cannot misread them. */
+/** Parameters with bigints or bytes use tagged forms under another key, so that others need no second pass. */
 function wireForm(request: Request): object {
   if ('cancel' in request || (survey(request.params) & (Kind.bigint | Kind.bytes)) === 0) return request
   return { id: request.id, call: request.call, taggedParams: toJson(request.params).value }

@@ -2,20 +2,15 @@ import type { Socket } from 'node:net'
 import { checkData } from '../../../protocols/envelope/decoded-size/check.ts'
 import { lower } from '../../../protocols/envelope/values/tags.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { PROTOCOL_LEVEL, RELEASE } from '../../../protocols/level.ts'
 import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
 import { LineReader } from './line-reader.ts'
-import {
-  type ErrorShape,
-  MAX_CALLS,
-  MAX_LINE,
-  type Operations,
-  type Request,
-  type Response,
-  UNKNOWN_OPERATION
-} from './types.ts'
+import { type ErrorShape, MAX_CALLS, MAX_LINE, type Operations, type Request, type Response } from './types.ts'
 
 /** The client writes the id first, so a request can be refused without being parsed. */
 const LEADING_ID = /^\{"id":(\d{1,15}),/
+
+const VERSION: Operations = { version: () => ({ level: PROTOCOL_LEVEL, release: RELEASE }) }
 
 /** Serves calls on one control socket connection. Closing it cancels all calls in flight. */
 export class ControlConnection {
@@ -102,12 +97,10 @@ export class ControlConnection {
 
   async #answer(id: number, name: string, params: unknown, signal: AbortSignal): Promise<void> {
     try {
-      const operations = await this.#operations()
+      // The version is known before the operations have loaded.
+      const operations = name === 'version' ? VERSION : await this.#operations()
       const operation = Object.hasOwn(operations, name) ? operations[name] : undefined
-      if (operation === undefined) {
-        const details = { reason: UNKNOWN_OPERATION }
-        throw new MeshError('ERR_UNSUPPORTED', `this node has no operation ${name}`, { details })
-      }
+      if (operation === undefined) throw new MeshError('ERR_UNSUPPORTED', `this node has no operation ${name}`)
       const result = await operation(params, signal)
       if (!isStream(result)) {
         this.#write({ id, done: result ?? null })

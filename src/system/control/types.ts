@@ -3,6 +3,7 @@
  *
  * - `{ id, call, params }` is answered by any number of `{ id, item }`, then `{ id, done }` or `{ id, error }`.
  * - `{ id, cancel: true }` cancels one call. Closing the connection cancels all of them.
+ * - The call `version` returns the node's protocol level and release. A client makes it before any other.
  */
 export type Request = { id: number; call: string; params: unknown } | { id: number; cancel: true }
 
