@@ -6,18 +6,22 @@ import type { QueryParameters } from '../../protocols/http2/query.ts'
 import { parseJobOptions } from '../jobs/filter-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { collect, count, decimal, duration, examples, milliseconds, withSession } from './options.ts'
+import type { PayloadFlags } from './payload.ts'
 import type { SessionFlags } from './session.ts'
 
-export type JobFlags = SessionFlags & {
-  json?: boolean
-  timeout?: number
-  limit?: number
-  discardSteps?: boolean
-  budget?: string[]
-}
+export type JobFlags = SessionFlags &
+  PayloadFlags & {
+    json?: boolean
+    timeout?: number
+    limit?: number
+    discardSteps?: boolean
+    budget?: string[]
+  }
 
 /** The other integer parameters are durations. */
 const COUNTS = ['maxRetries', 'concurrency']
+/** These flags concern the command, and are not passed on. */
+const COMMAND_FLAGS = ['json', 'data', 'bootstrap', 'joinTimeout', 'limit', 'text', 'bytes']
 const TIMEOUT = 'how long to wait for the control plane (default: 10000)'
 const RESULT_TIMEOUT = 'how long to wait for the job; 0 only checks (default: no limit)'
 
@@ -49,7 +53,7 @@ export function addFlags(command: Command, parameters: QueryParameters): Command
 
 /** The flags that are options of a `node.jobs` call. */
 export function optionsOf(flags: JobFlags, isBulk = false): object {
-  const { json: _, data: __, bootstrap: ___, joinTimeout: ____, limit: _____, ...options } = flags
+  const options = Object.fromEntries(Object.entries(flags).filter(([name]) => !COMMAND_FLAGS.includes(name)))
   return parseJobOptions({ ...options, ...budgetOf(flags) }, systemClock.now(), isBulk, flagOf)
 }
 

@@ -2,67 +2,87 @@
 
 import { readFile } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
+import { type Command, Option } from 'commander'
 import { estimateSize } from '../../protocols/envelope/decoded-size/check.ts'
 import { parseText } from '../../protocols/envelope/json/json.ts'
-import { MeshError, propertyOf } from '../../protocols/errors.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { decodeText } from '../../protocols/text.ts'
 import { heapMiBFor, maxDecodedBytes } from '../base/decode-budget.ts'
-import { decodeText } from '../system/text-file.ts'
-import type { Output } from './output.ts'
 import type { Session } from './session.ts'
 
 /** A node's default message size limit. */
 const MAX_PAYLOAD_BYTES = 16 * 2 ** 20
 /** Shorter input cannot fill a heap. */
 const UNCHECKED_LENGTH = 2 ** 16
+/** A name such as `ping` or `order-7`. JSON's own words keep their meaning. */
+const WORD = /^(?!(?:true|false|null)$)\p{L}[\p{L}\p{M}\p{N}_-]*$/u
+
+export interface PayloadFlags {
+  text?: boolean
+  bytes?: boolean
+}
 
 /** Returns the data. Long JSON is decoded only now, and only if the session's node would accept it. */
 export type Payload = (session: Pick<Session, 'call'>) => Promise<unknown>
 
-/**
- * `argument` is a literal, `@file` or `-`. A `.json` file must be JSON. Other content is JSON if it parses, otherwise
- * text, and bytes if it is not Unicode.
- */
-export async function payload(argument: string | undefined, stdin: Readable, output: Output): Promise<Payload> {
-  if (argument === undefined) return async () => null
-  if (argument !== '-' && !argument.startsWith('@')) return bounded(argument, () => jsonOrText(argument, output))
-  const path = argument.slice(1)
-  const bytes = await (argument === '-' ? drain(stdin) : fileBytes(path))
-  const text = textOf(bytes)
-  if (/\.json$/i.test(path)) return bounded(text ?? '', () => jsonFile(path, text))
-  if (text !== undefined) return bounded(text, () => jsonOrText(text, output))
-  output.note('sent as bytes because it is not UTF-8 text')
-  return async () => bytes
+/** Adds the optional argument that `payload` reads, and its flags. */
+export function withPayload(command: Command, name = 'data'): Command {
+  return command
+    .argument(`[${name}]`, 'JSON, or one word as a string; @file reads a file, - reads standard input')
+    .addOption(new Option('--text', `the ${name} is a string, not JSON`).conflicts('bytes'))
+    .option('--bytes', `the ${name} is bytes, not JSON`)
 }
 
-function bounded(text: string, decode: () => unknown): Payload {
-  if (text.length <= UNCHECKED_LENGTH || !startsAsJson(text)) {
-    const data = decode()
+/**
+ * `argument` is a literal, `@file` or `-`. Its content is JSON unless a flag says otherwise, and a literal of one word
+ * needs no quotes. Throws `ERR_USAGE` for any other content.
+ */
+export async function payload(argument: string | undefined, stdin: Readable, flags: PayloadFlags): Promise<Payload> {
+  if (argument === undefined) {
+    if (flags.text || flags.bytes)
+      throw new MeshError('ERR_USAGE', 'The data is missing. To read standard input, pass -.')
+    return async () => null
+  }
+  const { source, bytes } = await contentOf(argument, stdin)
+  if (flags.bytes) return async () => bytes
+  const text = textOf(bytes, source)
+  if (flags.text || WORD.test(argument)) return async () => text
+  if (text.length <= UNCHECKED_LENGTH) {
+    const data = jsonOf(text, source)
     return async () => data
   }
   return async (session) => {
-    checkSize(Buffer.from(text), await limitOf(session))
-    return decode()
+    // A temporary node sets no limit on a command's data.
+    const limit = (await session.call('decodedBytes', null)) as number | null
+    checkSize(Buffer.from(text), limit ?? Number.POSITIVE_INFINITY)
+    return jsonOf(text, source)
   }
 }
 
-/** Text that fails this test, such as a log file, is not limited: parsing it stops before many values are built. */
-function startsAsJson(text: string): boolean {
+async function contentOf(argument: string, stdin: Readable): Promise<{ source: string; bytes: Uint8Array }> {
+  if (argument === '-') return { source: 'standard input', bytes: await drain(stdin) }
+  if (argument.startsWith('@')) return { source: argument.slice(1), bytes: await fileBytes(argument.slice(1)) }
+  return { source: 'the argument', bytes: Buffer.from(argument) }
+}
+
+function textOf(bytes: Uint8Array, source: string): string {
   try {
-    parseText(text.slice(0, UNCHECKED_LENGTH).replaceAll('\n', ' '))
-    return true
-  } catch (error) {
-    // The cut may split a token, whose start is then reported.
-    return !(Number((error as MeshError).details?.column) < UNCHECKED_LENGTH - 16)
+    return decodeText(bytes, source)
+  } catch (cause) {
+    throw new MeshError('ERR_USAGE', `${(cause as Error).message} To send it as it is, add --bytes.`, { cause })
   }
 }
 
-/** Older nodes and temporary nodes set no limit on a command's data. */
-async function limitOf(session: Pick<Session, 'call'>): Promise<number> {
+function jsonOf(text: string, source: string): unknown {
   try {
-    return ((await session.call('decodedBytes', null)) as number | null) ?? Number.POSITIVE_INFINITY
-  } catch (error) {
-    if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return Number.POSITIVE_INFINITY
-    throw error
+    return parseText(text, 'always')
+  } catch (cause) {
+    const { message, details } = cause as MeshError
+    const advice = 'Correct the JSON, or add --text to send a string.'
+    throw new MeshError('ERR_USAGE', `${source}: ${message.replace(/\.$/, '')}. ${advice}`, {
+      cause,
+      details: { ...details, source }
+    })
   }
 }
 
@@ -73,36 +93,6 @@ function checkSize(json: Uint8Array, nodeLimit: number): void {
     `The data has too many values for this command's heap: decoding it would take ${size} bytes. ` +
     `Send it in smaller parts, or run the command with NODE_OPTIONS=--max-old-space-size=${heapMiBFor(size)}.`
   throw new MeshError('ERR_MESSAGE_TOO_LARGE', message)
-}
-
-function jsonOrText(text: string, output: Output): unknown {
-  try {
-    return parseText(text, 'always')
-  } catch (error) {
-    // The shell probably stripped the quotes, or kept the single quotes as cmd.exe does.
-    if (/^\s*'?(\{|\[\s*([{["']|-?[\d.]+\s*,))/.test(text))
-      output.note(`sent as text because ${(error as Error).message}`)
-    return text
-  }
-}
-
-function jsonFile(path: string, text: string | undefined): unknown {
-  if (text === undefined)
-    throw new MeshError('ERR_USAGE', `${path} is not UTF-8 text. Save it as UTF-8.`, { details: { path } })
-  try {
-    return parseText(text, 'always')
-  } catch (cause) {
-    const { message, details } = cause as MeshError
-    throw new MeshError('ERR_USAGE', `${path}: ${message}`, { cause, details: { ...details, path } })
-  }
-}
-
-function textOf(bytes: Uint8Array): string | undefined {
-  try {
-    return decodeText(bytes, { fatal: true })
-  } catch {
-    return undefined
-  }
 }
 
 async function fileBytes(path: string): Promise<Uint8Array> {

@@ -3,8 +3,9 @@
 import { randomBytes } from 'node:crypto'
 import type { ConnectionProtector } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
+import { decodeText } from '../../protocols/text.ts'
 import { withFile } from '../system/open-file.ts'
-import { textOfFile, wordsOf } from '../system/text-file.ts'
+import { readFailure, wordsOf } from '../system/text-file.ts'
 import { ProtectedConnection } from './pnet/protected-connection.ts'
 import { loadXSalsa20 } from './pnet/xsalsa20.ts'
 
@@ -57,11 +58,10 @@ async function readKey(file: string): Promise<string> {
       if ((mode & 0o007) !== 0)
         process.emitWarning(`privateNetwork is open to every user of this machine: chmod 600 ${file}`)
       const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAX_FILE_BYTES))
-      return textOfFile(buffer.subarray(0, bytesRead))
+      return decodeText(buffer.subarray(0, bytesRead), file)
     })
   } catch (cause) {
-    if (cause instanceof MeshError) throw cause
-    throw refusal(`cannot be read (${(cause as NodeJS.ErrnoException).code})`, cause)
+    throw refusal(`cannot be read (${readFailure(cause)})`, cause)
   }
 }
 

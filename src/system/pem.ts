@@ -2,7 +2,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import { MeshError } from '../../protocols/errors.ts'
-import { readTextFile, wordsOf } from './text-file.ts'
+import { readFailure, readTextFile, wordsOf } from './text-file.ts'
 
 const BLOCK = /(-----BEGIN [A-Z\d ]+-----)([\s\w+/=\\]+)(-----END [A-Z\d ]+-----)\n?/g
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
@@ -21,7 +21,7 @@ export function looksLikePath(textOrFile: string): boolean {
   return !isPem(textOrFile) && /^(?:[./].*|.*\.\w+)$/.test(textOrFile)
 }
 
-/** OpenSSL skips a block that is indented or has lost its line breaks. */
+/** In YAML or a variable, a block is often indented or has lost its line breaks. OpenSSL would skip it. */
 function tidyPem(text: string): string {
   return text.replace(BLOCK, (_, begin: string, body: string, end: string, at: number) => {
     const lines =
@@ -38,7 +38,7 @@ export async function readPem(textOrFile: string, key: string): Promise<string> 
   try {
     return tidyPem(await readTextFile(textOrFile))
   } catch (cause) {
-    const message = `${key} is neither a PEM string nor a readable file`
+    const message = `${key} is neither a PEM string nor a readable file (${readFailure(cause)})`
     throw new MeshError('ERR_CONFIG', message, { cause, details: { key } })
   }
 }

@@ -1,31 +1,21 @@
-/** Reads text files that users edit. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16. */
+/** Reads text files that users edit. */
 
 import { readFile } from 'node:fs/promises'
+import { decodeText } from '../../protocols/text.ts'
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark. Invalid bytes throw if `fatal`, and otherwise become U+FFFD. */
-export function decodeText(bytes: Uint8Array, { fatal = false }: { fatal?: boolean } = {}): string {
-  const mark = (bytes[0]! << 8) | bytes[1]!
-  const encoding = mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8'
-  return new TextDecoder(encoding, { fatal }).decode(bytes)
+/** Rejects as `readFile` does, or with `ERR_MALFORMED` if the file is not text. */
+export async function readTextFile(path: string): Promise<string> {
+  // A lone CR ends a line too. Otherwise a leading comment would swallow the whole file.
+  return decodeText(await readFile(path), path).replace(/\r(?!\n)/g, '\n')
 }
 
-/**
- * Decodes the content of a text file. Concatenated files have byte order marks on later lines too. A lone CR becomes a
- * line feed, or a leading comment would swallow the whole file.
- */
-export function textOfFile(bytes: Uint8Array): string {
-  // These files begin with an ASCII character, so a zero byte beside it means UTF-16 without a mark.
-  const unmarked = bytes[1] === 0 ? 'utf-16le' : bytes[0] === 0 ? 'utf-16be' : undefined
-  const text = unmarked === undefined ? decodeText(bytes) : new TextDecoder(unmarked).decode(bytes)
-  return text.replace(/\r(?!\n)/g, '\n').replace(/^\uFEFF+/gm, '')
+/** Why `readTextFile` failed, for the end of an error message. */
+export function readFailure(error: unknown): string {
+  const { code, message } = error as NodeJS.ErrnoException
+  return code === 'ERR_MALFORMED' ? message : String(code)
 }
 
 /** Splits a key or certificate into words. In a variable, its line breaks often become spaces or a literal `\n`. */
 export function wordsOf(text: string): string[] {
   return text.split(/\s|\\[nr]/).filter((word) => word !== '')
-}
-
-/** Rejects as `readFile` does. */
-export async function readTextFile(path: string): Promise<string> {
-  return textOfFile(await readFile(path))
 }

@@ -22,8 +22,8 @@ describe('input as people write it', () => {
     await writeFile(join(folder.path, name), content)
     return join(folder.path, name)
   }
-  const echo = (data: string) =>
-    within(['request', 'echo', data, '--type', 'echo', '--timeout', '1m', '--data', folder.path])
+  const echo = (...data: string[]) =>
+    within(['request', 'echo', ...data, '--type', 'echo', '--timeout', '1m', '--data', folder.path])
   const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le')
 
   before(async () => {
@@ -59,6 +59,14 @@ describe('input as people write it', () => {
     const { config } = await readSettings({ config: await file('phoenix.yaml', utf16(yaml)) }, env)
     assert.partialDeepStrictEqual(config, { name: 'café', nat: true, limits: { maxRetries: 7, readTimeout: 5_000 } })
     assert.partialDeepStrictEqual(config, { debug: true, compression: false, logLevel: 'info', dataDir: './data' })
+  })
+
+  it('refuses a file in another encoding, and names the cause', async () => {
+    const latin1 = await file('latin1.yaml', Buffer.from('name: café', 'latin1'))
+    const refusal = { code: 'ERR_CONFIG', message: /latin1\.yaml is not valid UTF-8\. Save it as UTF-8/ }
+    await assert.rejects(readSettings({ config: latin1 }, {}), refusal)
+    for (const option of ['authority', 'privateNetwork'])
+      await assert.rejects(createNode({ [option]: latin1 }), refusal)
   })
 
   it('reads dotted keys, numbers meant as text and a folder under ~', async () => {
@@ -129,7 +137,7 @@ describe('input as people write it', () => {
     const { stdout } = await echo(`@${await file('job.json', utf16('{"id":1234567890123456800,"op":{"$set":1}}'))}`)
     assert.deepEqual(received, { id: 1234567890123456800n, op: { $set: 1 } })
     assert.match(stdout, /"id": 1234567890123456800,/)
-    await echo(`@${await file('image.png', Uint8Array.of(0x89, 0x50))}`)
+    await echo(`@${await file('image.png', Uint8Array.of(0x89, 0x50))}`, '--bytes')
     assert.deepEqual(received, Uint8Array.of(0x89, 0x50))
   })
 
@@ -145,7 +153,19 @@ describe('input as people write it', () => {
 
   it('leaves other arguments unchanged if they resemble such a key id', async () => {
     const id = '-pPCcOPM7xcGIXVWF0CnYg'
-    await within(['request', 'echo', '--type', 'echo', '--key', 'an auth check here', '--data', folder.path, '--', id])
+    await within([
+      'request',
+      'echo',
+      '--type',
+      'echo',
+      '--key',
+      'an auth check here',
+      '--data',
+      folder.path,
+      '--text',
+      '--',
+      id
+    ])
     assert.equal(received, id)
     const rules = await file('rules.yaml', `- { effect: allow, action: send, from: "${id}", to: echo, type: "${id}" }`)
     const { stdout } = await within(['auth', '--rules', rules, 'check', '--type', id, id, 'send', 'echo'])

@@ -11,7 +11,7 @@ const FILES: Record<string, (text: string) => string | Buffer> = {
   'padded lines': (text) => text.replaceAll('\n', `${' '.repeat(120)}\r\n`),
   'indentation and empty lines': (text) => `\n${text}`.replaceAll('\n', '\n\n  '),
   'UTF-16': (text) => Buffer.from(`\uFEFF${text.replaceAll('\n', '\r\n')}`, 'utf16le'),
-  'big-endian UTF-16 without a mark': (text) => Buffer.from(text, 'utf16le').swap16()
+  'big-endian UTF-16': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').swap16()
 }
 const VALUES: Record<string, (text: string) => string> = {
   'a byte order mark and spaces for line breaks': (text) => `\uFEFF ${text.replaceAll('\n', ' ')}`,

@@ -19,8 +19,8 @@ import { parseId } from '../../../protocols/envelope/message/id.ts'
 import type { Compression, Format, Message } from '../../../protocols/envelope/message/message.ts'
 import { parseTraceparent, parseTracestate } from '../../../protocols/envelope/message/trace.ts'
 import { shownAttempt } from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeText } from '../../../protocols/text.ts'
 import { parseDuration, parseNumber, parseSize } from '../../../src/base/units.ts'
-import { decodeText } from '../../../src/system/text-file.ts'
 import { editedTarget } from './edited.ts'
 import { type Target, target } from './target.ts'
 
@@ -216,7 +216,7 @@ export const envelope: readonly Target[] = [
   target({
     name: 'command-line values',
     read(input) {
-      const text = decodeText(input)
+      const text = decodeText(input, 'The input')
       return parseDuration(text) ?? parseSize(text) ?? parseNumber(text) ?? parseText(text, 'always')
     },
     inputs: ['1h 30m', '1.5MiB', '10_000', '{"id":[1234567890123456789]}'].map((text) => Buffer.from(text))

@@ -2,7 +2,7 @@
 
 import type { Document } from 'yaml'
 import { MeshError } from '../../../protocols/errors.ts'
-import { readTextFile } from '../../system/text-file.ts'
+import { readFailure, readTextFile } from '../../system/text-file.ts'
 
 export const DEFAULT_FILE = './phoenix.yaml'
 const MAX_FILE = 2 ** 20
@@ -35,9 +35,8 @@ async function read(path: string, optional: boolean): Promise<string | undefined
   try {
     return await readTextFile(path)
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException
-    if (optional && code === 'ENOENT') return undefined
-    throw invalidFile(path, `cannot be read (${code})`, cause)
+    if (optional && (cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw invalidFile(path, `cannot be read (${readFailure(cause)})`, cause)
   }
 }
 

@@ -19,9 +19,6 @@ function settingsOf(path: string, file: ConfigFile): Map<string, unknown> {
     for (const [key, value] of leaves(branchOf(name, file))) {
       if (isUnset(key, value)) continue
       if (settings.has(key)) throw invalidFile(path, `sets ${key} twice`)
-      if (typeof value === 'string' && value.includes('\ufffd')) {
-        throw invalidFile(path, `has an invalid character in ${key}. Save the file as UTF-8.`)
-      }
       settings.set(key, value)
     }
   }

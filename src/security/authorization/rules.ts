@@ -6,6 +6,7 @@ import * as v from 'valibot'
 import type * as Yaml from 'yaml'
 import { MeshError } from '../../../protocols/errors.ts'
 import { keyOf, rejectedValueSuffix } from '../../base/config-schema.ts'
+import { readFailure } from '../../system/text-file.ts'
 import { openWatched, type WatchedFile } from '../../system/watched-file.ts'
 import { rules } from './config.ts'
 import type { Rule } from './core/types.ts'
@@ -18,9 +19,9 @@ export function openRules(path: string): Promise<WatchedFile> {
   return openWatched(path).catch((error) => Promise.reject(unreadable(path, error)))
 }
 
-function unreadable(path: string, cause: NodeJS.ErrnoException): MeshError {
+function unreadable(path: string, cause: unknown): MeshError {
   const details = { key: 'authority' }
-  return new MeshError('ERR_CONFIG', `authority: ${path} cannot be read (${cause.code})`, { cause, details })
+  return new MeshError('ERR_CONFIG', `authority: ${path} cannot be read (${readFailure(cause)})`, { cause, details })
 }
 
 /**
@@ -30,7 +31,7 @@ function unreadable(path: string, cause: NodeJS.ErrnoException): MeshError {
 export function rulesIn(text: string, file: string): readonly Rule[] {
   // Loaded here, because most nodes have no rules file.
   const require = createRequire(import.meta.url)
-  const { LineCounter, parseDocument, visit }: typeof Yaml = require('yaml')
+  const { LineCounter, parseDocument }: typeof Yaml = require('yaml')
   const lines = new LineCounter()
   const refuse = (what: string, at?: number): MeshError => {
     const line = at === undefined ? '' : `, line ${lines.linePos(at).line}`
@@ -42,12 +43,6 @@ export function rulesIn(text: string, file: string): readonly Rule[] {
   if (error !== undefined) throw refuse(error.message.split('\n')[0]!.replace(/ at line \d+.*$/, ''), error.pos[0])
   const given: unknown = document.toJS()
   const prefix = typeof given === 'object' && given !== null && 'rules' in given ? ['rules'] : []
-  // A mangled name would silently match no agent.
-  visit(document, {
-    Scalar(_, { source, range }) {
-      if (source?.includes('\ufffd')) throw refuse('invalid character. Save the file as UTF-8.', range?.[0])
-    }
-  })
   const result = v.safeParse(rules, prefix.length === 0 ? given : (given as { rules: unknown }).rules)
   if (result.success) return result.output
   const [issue] = result.issues

@@ -7,10 +7,10 @@ import type { Explanation, PublicationExplanation } from '../../../node/explain/
 import type { Register } from '../../cli.ts'
 import { byteSize, examples, guarantee, priorities, withSession, withTarget } from '../../options.ts'
 import { Output, table } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { type PayloadFlags, payload, withPayload } from '../../payload.ts'
 import { openRunningSession, openSession, type SessionFlags } from '../../session.ts'
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, PayloadFlags {
   json?: boolean
   type?: string
   peer?: string
@@ -28,7 +28,7 @@ interface Flags extends SessionFlags {
 
 export const explain: Register = (program, cli) => {
   const command = program.command('explain').description('Explain how a message would be or was routed; sends nothing')
-  command.argument('[agent]').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  withPayload(command.argument('[agent]'))
   withSession(withTarget(command))
     .addOption(guarantee())
     .addOption(priorities())
@@ -57,7 +57,7 @@ export const explain: Register = (program, cli) => {
         throw new MeshError('ERR_USAGE', 'explain needs exactly one of: an agent name, --topic <topic> or --sent <id>')
       }
       if (replicated && topic === undefined) throw new MeshError('ERR_USAGE', '--replicated needs --topic <topic>')
-      const read = size === undefined ? await payload(argument, cli.stdin, output) : () => 'x'.repeat(size)
+      const read = size === undefined ? await payload(argument, cli.stdin, flags) : () => 'x'.repeat(size)
       const options = { type, key, priority, consistency, latency, delivery }
       await using session = await (sent === undefined
         ? openSession(cli, flags)
@@ -96,7 +96,6 @@ function text(explanation: Explanation): string {
   return table(['', 'CHOSEN', 'REASON'], rows)
 }
 
-/** Nodes of earlier releases give no distance. */
 function away(distance: number | undefined): string {
   return typeof distance === 'number' ? `, distance ${Math.round(distance)} ms` : ''
 }

@@ -5,10 +5,10 @@ import { escapeControls } from '../../../telemetry/escape.ts'
 import type { Register } from '../../cli.ts'
 import { duration, withSession } from '../../options.ts'
 import { formatJson, Output } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { type PayloadFlags, payload, withPayload } from '../../payload.ts'
 import { openSession, type SessionFlags } from '../../session.ts'
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, PayloadFlags {
   json?: boolean
   type?: string
   timeout?: number
@@ -23,7 +23,7 @@ interface Answer {
 
 export const gather: Register = (program, cli) => {
   const command = program.command('gather').description('Ask every instance of an agent and print the replies')
-  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  withPayload(command.argument('<agent>'))
   withSession(command)
     .option('--type <type>', 'the type of the request')
     .option('--timeout <ms>', 'how long each reply may take (5000)', duration)
@@ -33,7 +33,7 @@ export const gather: Register = (program, cli) => {
     )
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const read = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, flags)
       const options = { type: flags.type, timeout: flags.timeout }
       await using session = await openSession(cli, flags)
       const data = await read(session)

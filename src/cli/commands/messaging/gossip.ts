@@ -5,10 +5,10 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { Cli, Register } from '../../cli.ts'
 import { count, examples, milliseconds, withSession } from '../../options.ts'
 import { formatValue, Output, table } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { type PayloadFlags, payload, withPayload } from '../../payload.ts'
 import { openSession, type Session, type SessionFlags } from '../../session.ts'
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, PayloadFlags {
   json?: boolean
   ttl?: number
   fanout?: number
@@ -31,15 +31,14 @@ interface Entry {
 export const gossip: Register = (program, cli) => {
   const group = program.command('gossip').description('Work with rumours and replicated maps')
 
-  withSession(group.command('spread').description('Spread a rumour to every node'))
-    .argument('<topic>')
-    .argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  const spread = withSession(group.command('spread').description('Spread a rumour to every node')).argument('<topic>')
+  withPayload(spread)
     .option('--ttl <ms>', "the rumour's lifetime (default: 30000)", milliseconds)
     .option('--fanout <nodes>', 'how many peers each node gossips with', count)
     .addHelpText('after', examples(`gossip spread config.changed '{"limit":40}'`))
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const read = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, flags)
       await using session = await openSession(cli, flags)
       const data = await read(session)
       const { ttl, fanout } = flags
@@ -60,10 +59,10 @@ export const gossip: Register = (program, cli) => {
       })
     })
 
-  withSession(group.command('map').description('Print a map, or read or write one key'))
+  const map = withSession(group.command('map').description('Print a map, or read or write one key'))
     .argument('<name>')
     .argument('[key]')
-    .argument('[value]', 'JSON or text; @file reads a file, - reads standard input')
+  withPayload(map, 'value')
     .option('--delete', 'delete the key')
     .option('--watch', 'print changes until Ctrl-C')
     .addHelpText(
@@ -76,7 +75,7 @@ export const gossip: Register = (program, cli) => {
       }
       if (flags.watch && key !== undefined)
         throw new MeshError('ERR_USAGE', '--watch follows the whole map and cannot be used with a key')
-      const read = argument === undefined ? undefined : await payload(argument, cli.stdin, new Output(cli, flags))
+      const read = argument === undefined ? undefined : await payload(argument, cli.stdin, flags)
       await using session = await openSession(cli, flags)
       if (flags.watch) await watch(cli, flags, session, name)
       else {

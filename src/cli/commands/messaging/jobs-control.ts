@@ -10,7 +10,7 @@ import type { Cli } from '../../cli.ts'
 import { addFlags, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
 import { countTable, failureTable, formatSchedule, limitTable, pauseTable, scheduleTable } from '../../job-text.ts'
 import { Output } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { payload, withPayload } from '../../payload.ts'
 import { openSession } from '../../session.ts'
 
 type Change = { changed: boolean }
@@ -41,7 +41,7 @@ export function jobsControl(jobs: Command, cli: Cli): void {
     command.action(async () => {
       const [flags, [name, agent, argument]] = [command.opts<JobFlags>(), command.processedArgs]
       const output = new Output(cli, flags)
-      const [options, read] = [optionsOf(flags), await payload(argument, cli.stdin, output)]
+      const [options, read] = [optionsOf(flags), await payload(argument, cli.stdin, flags)]
       await using session = await openSession(cli, flags)
       const job = agent === undefined ? {} : { agent, data: await read(session) }
       const result = (await session.call(operation, { ...options, ...job, name })) as T
@@ -94,9 +94,12 @@ export function jobsControl(jobs: Command, cli: Cli): void {
     () => `\nWithout a command it runs "list", with its options:\n\n${list.helpInformation()}`
   )
   calls(ofOne('show', 'Show a schedule with its data'), 'schedule', formatSchedule)
-  const declare = ofOne('declare', 'Create or replace a schedule', `nightly worker '{"days":1}' --cron '0 2 * * *'`)
-    .argument('<agent>', 'the agent that runs its jobs')
-    .argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  const declare = ofOne(
+    'declare',
+    'Create or replace a schedule',
+    `nightly worker '{"days":1}' --cron '0 2 * * *'`
+  ).argument('<agent>', 'the agent that runs its jobs')
+  withPayload(declare)
     .requiredOption('--cron <expression>', 'five fields, or six if the first is the second')
     .option('--timezone <zone>', 'an IANA time zone (default: UTC)')
     .option('--overlap <mode>', 'skip or allow a tick while the previous job is unfinished (default: skip)')

@@ -1,7 +1,7 @@
 /** `phoenix jobs`: reads and controls the replicated jobs of a mesh. */
 
 import type { Command } from 'commander'
-import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
+import { MeshError, RemoteError } from '../../../../protocols/errors.ts'
 import { JOB_FILTER, PARAMETERS } from '../../../../protocols/http2/query.ts'
 import { plural } from '../../../base/plural.ts'
 import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '../../../jobs/records.ts'
@@ -12,7 +12,7 @@ import { addFlags, budgetOf, type JobFlags, jobsCommand, optionsOf } from '../..
 import { formatJob, jobTable, selectorText, waitText } from '../../job-text.ts'
 import { count } from '../../options.ts'
 import { formatJson, Output } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { payload, withPayload } from '../../payload.ts'
 import { openSession, type Session } from '../../session.ts'
 import { jobsControl } from './jobs-control.ts'
 
@@ -41,9 +41,10 @@ export const jobs: Register = (program, cli) => {
     .option('--progress', 'print its progress on standard error; with --json, as lines before the record')
     .addHelpText('after', RESULT_EXIT_CODES)
     .action((agent: string, id: string, flags: ResultFlags) => result(cli, agent, id, flags))
-  withJob(jobsCommand(group, 'notify', 'Send a job a notification for its ctx.waitFor()', ...NOTIFY_EXAMPLES))
-    .argument('<name>', 'the name that the job waits for, now or later')
-    .argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  const notification = withJob(
+    jobsCommand(group, 'notify', 'Send a job a notification for its ctx.waitFor()', ...NOTIFY_EXAMPLES)
+  ).argument('<name>', 'the name that the job waits for, now or later')
+  withPayload(notification)
     .option('--id <id>', "an idempotency key, unique among the job's notifications")
     .addHelpText('after', NOTIFY_EXIT_CODES)
     .action((agent: string, id: string, name: string, data: string | undefined, flags: NotifyFlags) =>
@@ -84,11 +85,10 @@ finished, 2 bad usage.`
 async function list(cli: Cli, flags: ListFlags): Promise<void> {
   const output = new Output(cli, flags)
   const [options, { limit }] = [optionsOf(flags), flags]
-  const isPlain = Object.keys(options).every((name) => ['agent', 'state', 'timeout'].includes(name))
   await using session = await openSession(cli, flags)
   const rows: JobRecord[] = []
   let [listed, hasMore] = [0, false]
-  for await (const job of session.stream(isPlain ? 'jobs' : 'jobs.list', options)) {
+  for await (const job of session.stream('jobs.list', options)) {
     hasMore = limit > 0 && listed++ === limit
     if (hasMore) break
     if (output.json) output.value(job, '')
@@ -107,13 +107,8 @@ async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promi
   await using session = await openSession(cli, flags)
   const job = (await session.call('job', { agent, id, data: true, steps: true, timeout })) as JobRecord
   const children: JobRecord[] = []
-  try {
-    for await (const child of session.stream('jobs.list', { parent: { agent, id }, timeout }))
-      if (children.push(child as JobRecord) === MAX_SHOWN_CHILDREN) break
-  } catch (error) {
-    // The node or the leader is of a release without children.
-    if (propertyOf(error, 'code') !== 'ERR_UNSUPPORTED') throw error
-  }
+  for await (const child of session.stream('jobs.list', { parent: { agent, id }, timeout }))
+    if (children.push(child as JobRecord) === MAX_SHOWN_CHILDREN) break
   output.value({ ...job, children: children[0] && children }, formatJob(job, children))
   if (children.length === MAX_SHOWN_CHILDREN)
     output.note('These are the newest children. For all, use phoenix jobs list with --parent-agent and --parent-id.')
@@ -124,7 +119,7 @@ async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promi
 
 async function notify(cli: Cli, to: Notification, argument: string | undefined, flags: NotifyFlags): Promise<void> {
   const output = new Output(cli, flags)
-  const read = await payload(argument, cli.stdin, output)
+  const read = await payload(argument, cli.stdin, flags)
   await using session = await openSession(cli, flags)
   const data = argument === undefined ? {} : { data: await read(session) }
   const params = { ...to, ...data, notificationId: flags.id, timeout: flags.timeout }
@@ -156,8 +151,7 @@ async function cancel(cli: Cli, agent: string, id: string, flags: JobFlags): Pro
 async function retry(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
   const [{ discardSteps, timeout }, { budget }] = [flags, budgetOf(flags)]
   await using session = await openSession(cli, flags)
-  const operation = budget ? 'jobs.retry' : discardSteps ? 'jobs.restart' : 'retryJob'
-  await session.call(operation, { agent, id, timeout, discardSteps, budget })
+  await session.call('jobs.retry', { agent, id, timeout, discardSteps, budget })
   new Output(cli, flags).line({ agent, id, retried: true }, `retried ${id}`)
 }
 

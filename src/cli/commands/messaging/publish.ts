@@ -6,10 +6,10 @@ import { escapeControls } from '../../../telemetry/escape.ts'
 import type { Register } from '../../cli.ts'
 import { count, examples, milliseconds, withSession } from '../../options.ts'
 import { Output } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { type PayloadFlags, payload, withPayload } from '../../payload.ts'
 import { openSession, type SessionFlags } from '../../session.ts'
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, PayloadFlags {
   json?: boolean
   type?: string
   waitFor?: number
@@ -21,7 +21,7 @@ interface Flags extends SessionFlags {
 
 export const publish: Register = (program, cli) => {
   const command = program.command('publish').description('Publish a message to a topic')
-  command.argument('<topic>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  withPayload(command.argument('<topic>'))
   withSession(command)
     .option('--type <type>', 'the type of the message')
     .option('--wait-for <subscriptions>', 'wait until this many subscriptions have received it', count)
@@ -41,7 +41,7 @@ export const publish: Register = (program, cli) => {
     )
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const read = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, flags)
       const { type, id, waitFor, timeout } = flags
       const durable = flags.replicated ? 'replicated' : flags.durable
       await using session = await openSession(cli, flags)

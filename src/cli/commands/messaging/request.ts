@@ -5,11 +5,11 @@ import type { Register } from '../../cli.ts'
 import { sampledTrace } from '../../operations/trace-operations.ts'
 import { milliseconds, withSession, withTarget } from '../../options.ts'
 import { Output } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { type PayloadFlags, payload, withPayload } from '../../payload.ts'
 import { openSession, type Session, type SessionFlags } from '../../session.ts'
 import { drawTrace } from '../../waterfall.ts'
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, PayloadFlags {
   json?: boolean
   stream?: boolean
   trace?: boolean
@@ -22,7 +22,7 @@ interface Flags extends SessionFlags {
 
 export const request: Register = (program, cli) => {
   const command = program.command('request').description('Send a request to an agent and print the reply')
-  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  withPayload(command.argument('<agent>'))
   withSession(withTarget(command))
     .option(
       '--timeout <ms>',
@@ -34,7 +34,7 @@ export const request: Register = (program, cli) => {
     .addHelpText('after', EXAMPLES)
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const read = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, flags)
       const { type, key, timeout, peer, instance } = flags
       const { traceId, trace } = flags.trace ? sampledTrace() : {}
       await using session = await openSession(cli, flags)

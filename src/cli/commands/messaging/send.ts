@@ -18,10 +18,10 @@ import {
   withTarget
 } from '../../options.ts'
 import { Output } from '../../output.ts'
-import { payload } from '../../payload.ts'
+import { type PayloadFlags, payload, withPayload } from '../../payload.ts'
 import { openRunningSession, openSession, type SessionFlags } from '../../session.ts'
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, PayloadFlags {
   json?: boolean
   all?: boolean
   type?: string
@@ -46,7 +46,7 @@ interface Flags extends SessionFlags {
 
 export const send: Register = (program, cli) => {
   const command = program.command('send').description('Send a message to an agent and print its receipt')
-  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+  withPayload(command.argument('<agent>'))
   withSession(withTarget(command))
     .addOption(guarantee())
     .option('--durable', 'keep it on disk until it is settled; return once it is stored')
@@ -78,7 +78,7 @@ export const send: Register = (program, cli) => {
     .addHelpText('after', EXAMPLES)
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const read = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, flags)
       const {
         type,
         id,
@@ -114,8 +114,7 @@ export const send: Register = (program, cli) => {
         ? openRunningSession(cli, flags, 'A send with --delay or --at')
         : openSession(cli, flags))
       const data = await read(session)
-      const operation = replicated ? 'sendReplicated' : 'send'
-      const receipts = (await session.call(operation, { agent, peer, instance, data, options })) as Receipt | Receipt[]
+      const receipts = (await session.call('send', { agent, peer, instance, data, options })) as Receipt | Receipt[]
       output.value(
         receipts,
         [receipts]
@@ -134,7 +133,7 @@ Examples:
   $ phoenix send indexer doc-7 --replicated --key doc-7 --on-key replace --delay 5s --max-delay 1m
   $ phoenix send worker ping --all --delivery at-most-once --json`
 
-/** Has no member for an unused flag, which a node of an earlier release would refuse. */
+/** The options that only a replicated job takes. */
 function termsOf({ replicated, tenant, onKey, maxDelay, ...flags }: Flags): object {
   const terms = Object.entries({ tenant, onKey, maxDelay, ...budgetOf(flags) }).filter(
     ([, value]) => value !== undefined
