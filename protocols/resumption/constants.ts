@@ -4,8 +4,6 @@
 export const RESUMABLE = '/resumable'
 /** The protocol of a libp2p stream that continues an earlier one. */
 export const RESUME = '/phoenix/resume/1.0.0'
-/** The hello feature of a node that accepts both. */
-export const RESUME_FEATURE = 'resume'
 
 export const TICKET_BYTES = 16
 

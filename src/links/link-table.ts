@@ -125,9 +125,7 @@ export class LinkTable implements Links, LinkOwner {
         'large-windows',
         'sender-pauses',
         'wait-probes',
-        'progress',
-        'handler-reports',
-        ...(this.reconnections.isEnabled ? ['resume'] : [])
+        'handler-reports'
       ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))

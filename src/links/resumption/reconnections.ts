@@ -3,7 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import type { Timer } from '../../base/ports.ts'
-import { type Absence, Contact, isAway, nextState, type OutageLimits, type PeerState } from '../core/peer-state.ts'
+import { type Absence, Contact, nextState, type OutageLimits, type PeerState } from '../core/peer-state.ts'
 import { ChannelResumer, type ChannelResumerOptions } from './channel-resumer.ts'
 
 const REVIEW_MS = 250
@@ -174,17 +174,6 @@ export class Reconnections {
   onChange(listener: (change: PeerChange) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
-  }
-
-  /** @deprecated */
-  isAway(peer: string): boolean {
-    return isAway(this.stateOf(peer))
-  }
-
-  /** @deprecated */
-  subscribe(listener: (event: { kind: ReconnectionEvent['kind']; peer: string }) => void): () => void {
-    const kinds = { up: 'peer-reconnected', reconnecting: 'peer-reconnecting', gone: 'peer-gone' } as const
-    return this.onChange(({ peer, state }) => state === 'overdue' || listener({ kind: kinds[state], peer }))
   }
 
   /** Undefined unless the peer is reconnecting and has no connection. Also resolves if the peer is gone. */
