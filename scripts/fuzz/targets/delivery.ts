@@ -20,7 +20,6 @@ import { decodeClock, encodeClock } from '../../../protocols/publish-subscribe/c
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import { addPieces, joinPieces, piecesOf } from '../../../protocols/publish-subscribe/compact-frame.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
-import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { decodeMissed, encodeMissed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
 import * as requestResponse from '../../../protocols/request-response/codec.ts'
@@ -291,8 +290,8 @@ export const delivery: readonly Target[] = [
     write: pubsub.encodeRepair,
     values: [
       { epoch: 3, channel: 2, from: 4, to: 9 },
-      { epoch: 3, channel: 2, from: 4, to: 9, since: 1_800_000_000_000 },
-      { epoch: 3, channel: 2, from: 4, to: 9, since: 5, joined: 6 }
+      { epoch: 3, channel: 2, from: 4, to: 9, joined: 1_800_000_000_000 },
+      { epoch: 3, channel: 2, from: 4, to: 9, joined: 6, earliest: 1 }
     ]
   }),
   target({
@@ -342,7 +341,9 @@ export const delivery: readonly Target[] = [
         epoch: 3,
         value: 1_700,
         messages: 100,
-        bytes: 10_000
+        bytes: 10_000,
+        history: [{ run: 1_700, sequence: 9 }],
+        creation: { time: 5, age: 6 }
       }
     ]
   }),
@@ -354,29 +355,18 @@ export const delivery: readonly Target[] = [
       for (const entry of entries) writer.add(entry)
       return writer.finish(rest)
     },
-    inputs: [entries.finish({ reader: 1, turn: 2, epoch: 3, first: 1, last: 9, to: 7 })]
-  }),
-  target({
-    name: 'publish-subscribe marked entries',
-    read: log.decodeMarkedEntries,
-    write({ after, entries, history, diverged, ...rest }) {
-      const writer = new log.EntriesWriter(after)
-      for (const entry of entries) writer.add(entry)
-      return log.markEntries(history!, diverged!, writer.finish(rest))
-    },
-    inputs: [
-      log.markEntries(
-        [{ run: 1_700, sequence: 9 }],
-        true,
-        entries.finish({ reader: 1, turn: 2, epoch: 3, first: 1, last: 9, to: 7 })
-      )
-    ]
-  }),
-  target({
-    name: 'publish-subscribe history',
-    read: (input) => log.parseHistory(Buffer.from(input).toString()),
-    write: (history) => Buffer.from(formatHistory(history)),
-    inputs: [Buffer.from('0.9,k3x.1a')]
+    inputs: [undefined, [{ run: 1_700, sequence: 9 }]].map((history) =>
+      entries.finish({
+        reader: 1,
+        turn: 2,
+        epoch: 3,
+        first: 1,
+        last: 9,
+        to: 7,
+        history,
+        diverged: history !== undefined
+      })
+    )
   }),
   target({
     name: 'publish-subscribe departed',
@@ -454,7 +444,6 @@ export const delivery: readonly Target[] = [
           peer: 'p',
           incarnation: 1,
           version: 2,
-          expires: 3,
           addresses: ['/a'],
           patterns: ['>']
         }),

@@ -60,6 +60,11 @@ const evicting: Command = {
   ]
 }
 const commands = [command, evicting]
+/** Nothing writes a snapshot of version 1, but it is still read. */
+const OLD_SNAPSHOT = Buffer.from(
+  '0100010301010001016101010370203003030001010302020200821101000161000101010082110100000100',
+  'hex'
+)
 
 function tableAfter(applied: Command): TopicTable {
   const table = new TopicTable()
@@ -83,7 +88,7 @@ export const replicatedTopics: readonly Target[] = [
   target({
     name: 'topic snapshot',
     read: decodeTable,
-    inputs: commands.map((one) => encodeTable({ table: tableAfter(one), fragments: [bytes] })),
+    inputs: [OLD_SNAPSHOT, ...commands.map((one) => encodeTable({ table: tableAfter(one), fragments: [bytes] }))],
     codes: ['ERR_CORRUPT']
   }),
   target({

@@ -8,12 +8,12 @@ const BATCH = new Uint8Array(1_024)
 const SPAN = { before: 0, last: 0, numbers: new Uint8Array(0) }
 
 /** A stream with a minimum window of 16 batches. */
-async function streamTo({ roundTrip = 100, isCurrent = true, budget = new WindowBudget() }) {
+async function streamTo({ roundTrip = 100, budget = new WindowBudget() }) {
   const { time, a } = await linkHosts(1)
   const components = {
     clock: a.place.clock,
     links: { budget, roundTripTo: () => roundTrip },
-    outbound: { ready: () => true, offer: () => true, support: () => isCurrent },
+    outbound: { ready: () => true, offer: () => true },
     limits: { ...DEFAULT_LIMITS, windowBytes: 16 * BATCH.length },
     stats: { batches: { direct: 0 }, bytes: { direct: 0 } },
     view: { isAbsent: () => false },
@@ -41,8 +41,8 @@ describe('the window of an at-least-once topic', () => {
     assert.deepEqual([await rounds(4), await rounds(30)], [64, 64])
   })
 
-  it('stays fixed on a short path, without a budget, for an earlier release and for a slow subscription', async () => {
-    for (const options of [{ roundTrip: 2 }, { budget: new WindowBudget(0) }, { isCurrent: false }])
+  it('stays fixed on a short path, without a budget and for a slow subscription', async () => {
+    for (const options of [{ roundTrip: 2 }, { budget: new WindowBudget(0) }])
       assert.equal(await (await streamTo(options)).rounds(4), 16)
     assert.equal(await (await streamTo({})).rounds(4, 1), 15)
   })

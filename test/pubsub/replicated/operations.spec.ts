@@ -59,7 +59,7 @@ async function recover(cluster: Cluster, label: string): Promise<void> {
   )
 }
 
-/** Starts a voter that holds jobs and knows nothing of topics, like one of an earlier release. */
+/** Starts a voter that holds jobs and knows nothing of topics, so that its folder has no replica of them. */
 async function startWithoutTopics(cluster: Cluster, label: string): Promise<ClusterNode> {
   const { addCompanion } = ControlPlane.prototype
   const absent = { members: () => [], admits: () => false, unavailable: () => assert.fail(), onChange: () => {} }
@@ -98,25 +98,6 @@ describe('replicated publications and positions [slow]', () => {
     await recover(cluster, 'a')
     await cluster.start('a', VOTER)
     assert.deepEqual(await exchange(cluster, 2), [[2], [2]])
-  })
-
-  it('name the voters to upgrade, while jobs and the control plane work', async () => {
-    await using cluster = new Cluster()
-    const old = [await startWithoutTopics(cluster, 'a'), await startWithoutTopics(cluster, 'b')]
-    const { node } = await cluster.start('c', VOTER)
-    const agent = await cluster.run(node.agent('shop'))
-    assert.equal((await cluster.run(agent.send('worker', 1, PATIENT))).status, 'stored')
-    const message = new RegExp(
-      `"topics". Of an earlier release: ${old
-        .map(({ peer }) => peer)
-        .sort()
-        .join(', ')}`
-    )
-    await assert.rejects(cluster.run(agent.publish('orders', 0, REPLICATED)), { code: 'ERR_NO_CONSENSUS', message })
-    assert.match(node.controlPlane().problem!.message, message)
-    await cluster.stop('a')
-    await cluster.start('a', VOTER)
-    assert.equal((await cluster.run(agent.publish('orders', 1, PATIENT))).sequence, 1)
   })
 
   it('survive a restore of all voters, and a position does not skip the first new publication', async () => {
