@@ -3,7 +3,8 @@ import { decodeData } from '../envelope/data.ts'
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { parse, parsePlain, toReceivedText } from '../envelope/json/json.ts'
 import { isBytes } from '../envelope/values/kinds.ts'
-import { decodeText, jsonAsUtf8, labelledUtf8 } from './charsets.ts'
+import { MeshError } from '../errors.ts'
+import { decodeBody, jsonAsUtf8, labelledUtf8 } from './charsets.ts'
 import { Media } from './constants.ts'
 
 /** Message data as an HTTP body: JSON, text or bytes, depending on the media type. */
@@ -65,9 +66,15 @@ export function toContent(data: unknown, type: string | undefined): Content {
  */
 export function fromContent(type: string | undefined, body: Uint8Array, form?: unknown, limit?: DecodeLimit): unknown {
   if (form === 'bytes') return decodeData(body, 'bytes')
-  if (form === 'text' && isUtf8(body)) return Buffer.from(body).toString()
+  if (form === 'text') return exactText(body)
   if (body.length === 0 && (type === undefined || !TEXT_TYPE.test(type))) return undefined
   if (type === undefined) return decodeData(body, 'bytes')
-  if (isJson(type)) return form === 'tagged' ? parse(body, limit) : parsePlain(jsonAsUtf8(type, body), limit)
-  return (TEXT_TYPE.test(type) ? decodeText(type, body) : undefined) ?? decodeData(body, 'bytes')
+  if (isJson(type)) return form === 'tagged' ? parse(body, limit) : parsePlain(jsonAsUtf8(body), limit)
+  return TEXT_TYPE.test(type) ? decodeBody(type, body) : decodeData(body, 'bytes')
+}
+
+/** Reads what `toContent` has written, where a leading U+FEFF belongs to the text. */
+function exactText(body: Uint8Array): string {
+  if (isUtf8(body)) return Buffer.from(body).toString()
+  throw new MeshError('ERR_MALFORMED', 'With "ce-phoenixdata: text", the body must be UTF-8.')
 }

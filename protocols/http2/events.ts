@@ -46,7 +46,7 @@ export function fromHttp(headers: Headers, body: Uint8Array, now: number, limit?
       'ERR_UNSUPPORTED',
       `The event format ${type} is not supported. Use application/cloudevents+json.`
     )
-  const value = parsePlain(jsonAsUtf8(type, body), limit)
+  const value = parsePlain(jsonAsUtf8(body), limit)
   if (mode === 'structured') return [fromJson(value, now)]
   if (!Array.isArray(value)) throw new MeshError('ERR_MALFORMED', 'a batch must be an array of events')
   if (value.length > MAX_BATCH_EVENTS) {
@@ -80,7 +80,7 @@ export function fromBinary(headers: Headers, body: Uint8Array, now: number, limi
   const event: Record<string, unknown> = {}
   for (const name in headers) {
     const value = headers[name]
-    if (name.startsWith('ce-') && typeof value === 'string') event[name.slice(3)] = fromHeaderValue(value)
+    if (name.startsWith('ce-') && typeof value === 'string') event[name.slice(3)] = fromHeaderValue(name, value)
   }
   // Trace headers take precedence over the event's attributes, because proxies update them.
   for (const name of ['traceparent', 'tracestate']) event[name] = headers[name] ?? event[name]

@@ -1,4 +1,5 @@
-import { isUtf8 } from 'node:buffer'
+import { MeshError } from '../errors.ts'
+import { decodeHeadValue } from './percent-encoding.ts'
 
 /**
  * Attributes as header values (CloudEvents HTTP binding §3.1.3.2): spaces, `"`, `%` and characters that are not
@@ -11,26 +12,14 @@ export function toHeaderValue(text: string): string {
   return PLAIN.test(text) ? text : text.toWellFormed().replace(OTHERS, encodeURIComponent)
 }
 
-/** Returns undecodable values unchanged, because some senders do not escape `%`. */
-export function fromHeaderValue(raw: string): string {
-  const value = rawUtf8(raw)
-  const text = value[0] === '"' && value.length > 1 && value.endsWith('"') ? unquoted(value) : value
-  if (!text.includes('%')) return text
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
+/** `name` is that of the header. Throws `ERR_MALFORMED`. */
+export function fromHeaderValue(name: string, value: string): string {
+  const text = decodeHeadValue(value[0] === '"' && value.length > 1 && value.endsWith('"') ? unquoted(value) : value)
+  if (text !== undefined) return text
+  throw new MeshError('ERR_MALFORMED', `The header "${name}" must be percent-encoded UTF-8, as in caf%C3%A9.`)
 }
 
-/** The first version of the binding quoted strings that contain spaces. */
+/** The binding lets a sender quote a value. */
 function unquoted(value: string): string {
   return value.slice(1, -1).replace(/\\(.)/g, '$1')
-}
-
-/** Node.js reads headers as Latin-1, but senders that do not escape usually write UTF-8. */
-function rawUtf8(value: string): string {
-  if (!/[\xc2-\xf4][\x80-\xbf]/.test(value)) return value
-  const bytes = Buffer.from(value, 'latin1')
-  return isUtf8(bytes) ? bytes.toString() : value
 }

@@ -4,6 +4,7 @@ import { MeshError } from '../errors.ts'
 import { MAX_PERIOD_MS } from '../replicated-jobs/constants.ts'
 import { JOB_STATES } from '../replicated-jobs/messages.ts'
 import { decimalOf, parseAmounts } from './amounts.ts'
+import { decodeEscapes, decodeHeadValue, fieldsOf } from './percent-encoding.ts'
 
 interface ParameterValues {
   string: string
@@ -206,10 +207,12 @@ export function parseQuery<P extends QueryParameters>(
 ): Query<P> {
   const start = pathAndQuery.indexOf('?')
   const query: Record<string, unknown> = {}
-  for (const [name, text] of new URLSearchParams(start < 0 ? '' : pathAndQuery.slice(start))) {
+  for (const [given, encoded] of start < 0 ? [] : fieldsOf(pathAndQuery.slice(start + 1))) {
+    // An undecodable name is an unknown one.
+    const name = decodeEscapes(given) ?? given
     if (unknown === 'ignore' && !Object.hasOwn(parameters, name)) continue
     if (!Object.hasOwn(parameters, name)) throw invalid(name, `is unknown. Use ${Object.keys(parameters).join(', ')}`)
-    const value = parseValue(name, text, parameters[name]!)
+    const value = parseValue(name, encoded, parameters[name]!)
     if (isRepeatable(parameters[name]!)) query[name] = [...((query[name] ?? []) as unknown[]), value]
     else if (name in query) throw invalid(name, 'is given twice')
     else query[name] = value
@@ -224,10 +227,10 @@ export function isRepeatable([type]: Parameter): boolean {
   return type === 'array' || type === 'amounts'
 }
 
-function parseValue(name: string, text: string, [type, , range]: Parameter): unknown {
+function parseValue(name: string, encoded: string, [type, , range]: Parameter): unknown {
+  const text = decodeHeadValue(encoded)
+  if (text === undefined) throw invalid(name, 'must be percent-encoded UTF-8')
   if (text === '') throw invalid(name, 'is empty')
-  // Undecodable escapes all become U+FFFD, so two different ids would count as one.
-  if (text.includes('\ufffd')) throw invalid(name, 'must be percent-encoded UTF-8')
   if (type === 'string' || type === 'array' || type === 'amounts') return text
   if (type === 'number') {
     const value = decimalOf(text)

@@ -202,7 +202,7 @@ export const gateways: readonly Target[] = [
       request({ ...binary, 'content-type': json }, '{"a":1}'),
       request({ ...binary, 'ce-subject': 'caf%C3%A9', 'content-type': 'text/plain' }, 'text'),
       request({ ...binary, 'content-type': json, 'ce-phoenixdata': 'tagged' }, '{"$date":"1970-01-01T00:00:00.007Z"}'),
-      request({ ...binary, 'ce-dataschema': '#1', 'content-type': 'text/xml; charset=utf-32;' }, 'a\0\0\0'),
+      request({ ...binary, 'ce-dataschema': '#1', 'content-type': 'text/xml; charset=utf-16le;' }, 'a\0'),
       request({ 'content-type': Media.event }, JSON.stringify(event)),
       request({ 'content-type': 'application/cloudevents-batch+json' }, JSON.stringify([event]))
     ],
@@ -216,7 +216,7 @@ export const gateways: readonly Target[] = [
     },
     inputs: [
       request({ 'content-type': `${form}; charset=utf_8` }, ' {"a":1}'),
-      request({ 'content-type': 'text/plain; charset=cp932; a=b/c' }, 'text')
+      request({ 'content-type': 'text/plain; charset=shift_jis; a=b/c' }, 'text')
     ]
   }),
   partsOf(Media.parts, true),

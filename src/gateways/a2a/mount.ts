@@ -171,7 +171,7 @@ function bodyOf(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
     return new ContentTypeNotSupportedError(`Content-Type "${type}" is not supported. Send application/json.`)
   }
   try {
-    return parseBody(type, bytes, limit)
+    return parseBody(bytes, limit)
   } catch (error) {
     if (propertyOf(error, 'code') !== 'ERR_MALFORMED' && error instanceof MeshError) throw error
     return new RequestMalformedError(`The body cannot be read: ${(error as Error).message}`)

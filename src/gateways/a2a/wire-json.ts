@@ -13,8 +13,8 @@ import { isJsonObject, mapBigints, toJsonValue } from '../json-values.ts'
 const BASE64 = /^[\w+/\r\n-]*={0,2}\s*$/
 
 /** An empty body is an empty object. Throws `ERR_MALFORMED`, or the limit's refusal. */
-export function parseBody(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
-  return bytes.length === 0 ? {} : withTaggedIntegers(parsePlain(jsonAsUtf8(type, bytes), limit))
+export function parseBody(bytes: Uint8Array, limit: DecodeLimit): unknown {
+  return bytes.length === 0 ? {} : withTaggedIntegers(parsePlain(jsonAsUtf8(bytes), limit))
 }
 
 /** Checks the parts of a request's message, in either binding and version. Throws `RequestMalformedError`. */

@@ -99,7 +99,7 @@ export class CallReader {
     Object.assign(options, this.#queryOf(kind, path))
     const { async, wait } = preferencesOf(headers)
     const { traceparent, tracestate, 'idempotency-key': id } = headers
-    if (typeof id === 'string') options.id ??= fromHeaderValue(id)
+    if (typeof id === 'string') options.id ??= fromHeaderValue('idempotency-key', id)
     if (this.#replicatesIds && options.id !== undefined) options.durable = 'replicated'
     if (wait !== undefined && (kind !== 'topic' || options.durable === 'replicated')) options.timeout ??= wait
     if (async && (kind === 'messages' || kind === 'topic')) options.durable ??= true

@@ -149,19 +149,19 @@ describe('the A2A bridge', () => {
       })
 
       it('keeps large integers and text exact, and refuses malformed parts', async () => {
-        const post = async (parts: string, charset = 'latin1'): Promise<string> => {
+        const post = async (parts: string, encoding: BufferEncoding = 'utf-8'): Promise<string> => {
           const params = `{"message":{"messageId":"1","metadata":{"skill":"echo"},"parts":${parts}}}`
           const body = rest ? params : `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":${params}}`
           const response = await fetchAs('alice')(urlOf(gateway) + (rest ? 'message:send' : ''), {
             method: 'POST',
-            headers: { 'content-type': `application/json; charset=${charset}`, 'a2a-version': '1.0' },
-            body: Buffer.from(body, 'latin1')
+            headers: { 'content-type': `application/json; charset=${encoding}`, 'a2a-version': '1.0' },
+            body: Buffer.from(body, encoding)
           })
           return response.text()
         }
         assert.match(await post('[{"data":[9007199254740993]}]'), /"artifacts".*"0x20000000000001".*"history"/)
         assert.match(await post('[{"text":"é"}]'), /"artifacts".*"text":"é".*"history"/)
-        assert.match(await post('[{"text":"é"}]', 'utf-8'), /"error".*not valid utf-8/)
+        assert.match(await post('[{"text":"é"}]', 'latin1'), /"error".*not valid UTF-8/)
         assert.match(await post('"a"'), /"error".*must be a list/)
         assert.match(await post('[{"text":{}}]'), /"error".*not a string/)
         assert.match(await post('[{"raw":"a!"}]'), /"error".*not base64/)

@@ -2,40 +2,52 @@ import assert from 'node:assert/strict'
 import { fromCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
 import { createMessage } from '../../../protocols/envelope/message/create.ts'
 import { fromHttp, toHttp } from '../../../protocols/http2/events.ts'
+import { notificationDataOf } from '../../../protocols/http2/notifications.ts'
+import { PARAMETERS, parseQuery } from '../../../protocols/http2/query.ts'
 
 const EVENT = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/a', 'ce-type': 't' }
 const XML = '<?xml version="1.0" encoding="ISO-8859-1"?><p>é</p>'
 const hex = (text: string) => Buffer.from(text, 'hex')
 
 describe('text over HTTP', () => {
-  it('is decoded by its mark, label or declaration, and otherwise kept as bytes', () => {
+  const read = (type: string, body: Buffer): unknown => fromHttp({ ...EVENT, 'content-type': type }, body, 0)[0]!.data
+
+  it('has the charset of its byte order mark or its label, or else is UTF-8', () => {
     const bodies: [string, Buffer, unknown][] = [
-      ['text/plain; charset=utf-16', hex('feff00e9'), 'é'],
-      ['text/plain; charset=utf-16', hex('00e9'), 'é'],
-      ['text/plain; charset=utf-16', hex('e900'), 'é'],
+      ['text/plain', hex('c3a9'), 'é'],
+      ['text/plain', hex('efbbbfc3a9'), 'é'],
+      ['text/plain', hex('efbfbd'), '\ufffd'],
+      ["text/plain; charset='UTF8'", hex('efbbbfc3a9'), 'é'],
+      ['text/plain; charset=us-ascii', hex('c3a9'), 'é'],
+      ['text/plain; charset=iso-8859-1', hex('efbbbfc3a9'), 'é'],
       ['text/csv', hex('fffee900'), 'é'],
-      ['text/plain; charset=utf-32', hex('fffe000000f60100'), '😀'],
+      ['application/json', Buffer.from('\ufeff"é"', 'utf16le'), 'é'],
+      ['text/plain; charset=utf-16', hex('feff00e9'), 'é'],
+      ['text/plain; charset=utf-16le', hex('e900'), 'é'],
       ['text/plain;; charset="windows-1252";', hex('80'), '€'],
       ['text/plain; charset=Shift_JIS', hex('82a0'), 'あ'],
-      ['text/plain; charset=cp932', hex('82a0'), 'あ'],
-      ['text/plain; charset=euc_kr', hex('b0a1'), '가'],
-      ['text/plain; charset=utf_16_le', hex('e900'), 'é'],
-      ['text/plain; charset=iso8859_15', hex('a4'), '€'],
-      ["text/plain; charset='utf-8-sig'", hex('c3a9'), 'é'],
-      ['text/plain; charset=us-ascii', hex('c3a9'), 'é'],
-      ['text/plain; charset=IBM437', hex('82'), Uint8Array.of(0x82)],
-      ['text/plain; charset=iso-2022-kr', hex('0e3021'), Uint8Array.of(0x0e, 0x30, 0x21)],
+      ['application/xml; charset=iso-8859-1', Buffer.from(XML, 'latin1'), XML],
       ['multipart/mixed; boundary=--=_a/b; x="c=d/e"', hex('01'), Uint8Array.of(1)],
-      ['text/plain', hex('e9'), Uint8Array.of(0xe9)],
-      ['application/xml', Buffer.from(XML, 'latin1'), XML],
       ['application/json;', Buffer.from('\ufeff7'), 7],
-      ['application/json; charset=iso-8859-1', hex('22e922'), 'é'],
-      ['application/json; charset=iso-8859-1', Buffer.from('"é"'), 'é'],
-      ['application/json; charset=utf-16le', Buffer.from('"é"', 'utf16le'), 'é']
+      ['application/json; charset=iso-8859-1', Buffer.from('"é"'), 'é']
     ]
-    for (const [type, body, data] of bodies) {
-      assert.deepEqual(fromHttp({ ...EVENT, 'content-type': type }, body, 0)[0]!.data, data, type)
-    }
+    for (const [type, body, data] of bodies) assert.deepEqual(read(type, body), data, type)
+  })
+
+  it('is refused with the cause if it could become wrong text', () => {
+    const bodies: [string, Buffer, RegExp][] = [
+      ['text/plain', hex('e9'), /not valid UTF-8/],
+      ['text/plain; charset=us-ascii', hex('e9'), /not valid UTF-8/],
+      ['application/xml', Buffer.from(XML, 'latin1'), /not valid UTF-8/],
+      ['text/plain; charset=Shift_JIS', hex('82'), /not valid SHIFT_JIS/],
+      ['text/plain; charset=IBM437', hex('82'), /unsupported charset "IBM437"/],
+      ['text/plain; charset=utf-32', hex('fffe000000f60100'), /is UTF-32/],
+      ['text/plain; charset=utf-16', hex('00e9'), /without a byte order mark/],
+      ['application/json; charset=iso-8859-1', hex('22e922'), /not valid UTF-8/],
+      ['application/json; charset=utf-16le', Buffer.from('"é"', 'utf16le'), /not valid UTF-8/]
+    ]
+    for (const [type, body, message] of bodies)
+      assert.throws(() => read(type, body), { code: 'ERR_MALFORMED', message }, type)
   })
 
   it('round-trips under any content type, and so do bytes', () => {
@@ -54,9 +66,21 @@ describe('text over HTTP', () => {
     }
   })
 
-  it('survives in a header that the sender did not escape', () => {
-    const headers = { ...EVENT, 'ce-id': Buffer.from('café').toString('latin1') }
-    assert.equal(fromHttp(headers, hex(''), 0)[0]!.id, 'café')
+  it('must be percent-encoded UTF-8 in a header, a query and a form', () => {
+    const form = (text: string) =>
+      notificationDataOf({ 'content-type': 'application/x-www-form-urlencoded' }, Buffer.from(text))
+    const query = (text: string) => parseQuery(`/?%=%&id=${text}`, PARAMETERS.notify, 'ignore').id
+    const header = (text: string) => fromHttp({ ...EVENT, 'ce-id': text }, hex(''), 0)[0]!.id
+    const valid = 'caf%C3%A9%25%EF%BF%BD'
+    assert.deepEqual([header(valid), query(valid), query('a+b=c')], ['café%\ufffd', 'café%\ufffd', 'a b=c'])
+    assert.deepEqual(form(`a=${valid}&b=é`), { a: 'café%\ufffd', b: 'é' })
+    const lax = 'räume%20100%'
+    assert.deepEqual([header(lax), query(lax), form(`a=${lax}`)], ['räume 100%', 'räume 100%', { a: 'räume 100%' }])
+    for (const text of ['caf%E9', '%ED%A0%80', Buffer.from('café').toString('latin1')]) {
+      assert.throws(() => header(text), { code: 'ERR_MALFORMED', message: /"ce-id" must be percent-encoded UTF-8/ })
+      assert.throws(() => query(text), { code: 'ERR_USAGE', message: /"id" must be percent-encoded UTF-8/ })
+    }
+    assert.throws(() => form('a=caf%E9'), { code: 'ERR_MALFORMED', message: /must be percent-encoded UTF-8/ })
   })
 })
 

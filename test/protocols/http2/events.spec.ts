@@ -96,14 +96,14 @@ describe('attributes as header values', () => {
       fc.property(fc.string({ unit: 'grapheme' }), (text) => {
         const value = toHeaderValue(text)
         assert.match(value, /^[\x21-\x7e]*$/)
-        assert.equal(fromHeaderValue(value), text)
+        assert.equal(fromHeaderValue('ce-id', value), text)
       })
     )
   })
 
   it('are read as other systems write them', () => {
-    assert.equal(fromHeaderValue('Euro%20%E2%82%AC%20%F0%9F%98%80'), 'Euro € 😀')
-    assert.equal(fromHeaderValue('"with \\"spaces\\""'), 'with "spaces"')
-    assert.equal(fromHeaderValue('100%'), '100%')
+    assert.equal(fromHeaderValue('ce-id', 'Euro%20%E2%82%AC%20%F0%9F%98%80'), 'Euro € 😀')
+    assert.equal(fromHeaderValue('ce-id', '"with \\"spaces\\""'), 'with "spaces"')
+    assert.equal(fromHeaderValue('ce-id', '100%'), '100%')
   })
 })

@@ -319,7 +319,9 @@ export class RemoteHandler {
     if (command.op === 'child') {
       const { name, agent, query = '', timeout, traceparent, tracestate } = command
       const trace = traceparent !== undefined && { trace: { traceparent, ...(tracestate && { tracestate }) } }
-      const options = childOptionsOf(parseQuery(`?${query}`, PARAMETERS.child))
+      // In JSON, unlike in a URL, characters outside ASCII are unambiguous and need no escapes.
+      const escaped = query.toWellFormed().replace(/[\x80-\uffff]+/g, encodeURIComponent)
+      const options = childOptionsOf(parseQuery(`?${escaped}`, PARAMETERS.child))
       return steps.child(name, agent, dataIn(command), { ...options, ...trace, timeout }, { timing, cancellable: call })
     }
     const time = command.until === undefined ? command.ms : new Date(command.until)

@@ -107,7 +107,7 @@ export class CallerEndpoint {
     let parsedBody: unknown
     try {
       // The SDK's own parser would round large integers and apply a different size limit.
-      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes), caller.limit)
+      parsedBody = parsePlain(jsonAsUtf8(bytes), caller.limit)
     } catch (error) {
       return Response.json(parseErrorOf(error), { status: problemOf(error).status })
     }

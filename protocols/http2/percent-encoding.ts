@@ -1,0 +1,32 @@
+/** Decodes the percent-encoded UTF-8 of header values, queries and forms. */
+
+const ESCAPES = /(?:%[0-9a-f]{2})+/gi
+/** Each character of UTF-8 beyond ASCII has one of these bytes, and no letter of Latin-1 does. */
+const AMBIGUOUS = /[\x80-\xbf]/
+
+/** Returns undefined if the escapes are not UTF-8. A `%` that starts no escape is an ordinary character. */
+export function decodeEscapes(text: string): string | undefined {
+  try {
+    return text.includes('%') ? text.replace(ESCAPES, decodeURIComponent) : text
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Like `decodeEscapes`, for a part of a request's head. Node.js reads that as Latin-1, which would turn unescaped UTF-8
+ * into wrong text, so the bytes from 128 to 191 must be escaped.
+ */
+export function decodeHeadValue(text: string): string | undefined {
+  return AMBIGUOUS.test(text) ? undefined : decodeEscapes(text)
+}
+
+/** Splits a query or a form into its names and values, which keep their escapes. */
+export function fieldsOf(text: string): [name: string, value: string][] {
+  const fields: [string, string][] = []
+  for (const field of text.replaceAll('+', ' ').split('&')) {
+    const end = field.includes('=') ? field.indexOf('=') : field.length
+    if (field !== '') fields.push([field.slice(0, end), field.slice(end + 1)])
+  }
+  return fields
+}
