@@ -85,7 +85,7 @@ export interface UnitFacts {
 }
 
 export interface UnitHost {
-  /** The unit's step. Undefined in a job that 0.4.0 has begun, where the function runs without one. */
+  /** The unit's step. Undefined for a stored journal that 0.4.0 began. The function then runs without one. */
   readonly step: Pick<Step, 'ownName' | 'run' | 'hasThrown' | 'stop'> | undefined
   /** The run only seeks the `undo` functions of its job. */
   readonly isOnlyReplayed: boolean

@@ -187,11 +187,6 @@ export class MessageBuilder {
     }
   }
 
-  /** Throws `ERR_UNREPRESENTABLE` if a connected node is too old to read the data. */
-  checkForAll(data: unknown): void {
-    void data
-  }
-
   /** Encodes for unknown readers, in a format that every node supports. */
   encodeForAll(draft: Draft, data: unknown): void {
     const writing = this.#formats.published

@@ -31,8 +31,6 @@ export interface Lease {
 export interface PortableRun {
   /** The number of the outside worker's next part. */
   nextPart(): number
-  /** False under a leader of 0.2.0. */
-  mayMove(): boolean
   /** Changes how long the leader waits for another node, in ms. */
   setLease(ms: number): void
   /** Resolves once the voters have the run's key and parts, or the run has ended. Only an urgent call hurries a report. */

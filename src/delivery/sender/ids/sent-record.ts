@@ -6,13 +6,13 @@
  *
  * | Field    | Encoding             | Main entry        | Extension entry                   |
  * |----------|----------------------|-------------------|-----------------------------------|
- * | name     | 16 bytes             | `name`            | `name`, reversed                  |
+ * | name     | 16 bytes             | `name`            | not read                          |
  * | content  | 16 bytes             | `content.encoded` | `content.canonical`               |
  * | at       | varint               | `at`              | 0                                 |
  * | attempts | varint               | `attempts`        | 0                                 |
  * | peer     | varint length, UTF-8 | `peer`            | `owner`, or empty if unchanged    |
  *
- * The two zeros identify an extension entry. Its name is not read. A value that 0.1.0 wrote has only main entries.
+ * The two zeros identify an extension entry. A value that 0.1.0 wrote has only main entries.
  *
  * A canonical digest applies only to the next record. An owner applies until another one replaces it or the value ends.
  */
@@ -67,8 +67,7 @@ function entriesOf(record: SentRecord, index: number, all: readonly SentRecord[]
   const entry = { ...record, content: encoded }
   const changedOwner = record.owner === (all[index - 1]?.owner ?? NO_OWNER) ? '' : record.owner
   if (canonical === encoded && changedOwner === '') return [entry]
-  const name = Buffer.from(record.name, 'latin1').reverse().toString('latin1')
-  return [{ name, content: canonical, at: 0, attempts: 0, peer: changedOwner }, entry]
+  return [{ name: record.name, content: canonical, at: 0, attempts: 0, peer: changedOwner }, entry]
 }
 
 /** Decodes a stored value. Throws `ERR_MALFORMED` if an entry is incomplete. */
