@@ -188,10 +188,11 @@ describe('the CLI', () => {
     })
 
     it('sends requests with JSON, text, file and piped data', async () => {
-      const ask = async (data: string) =>
-        ((await json('request', 'planner', data, '--type', 'plan.make', '--data', 'second')) as { data: unknown }).data
+      const ask = async (...data: string[]) =>
+        ((await json('request', 'planner', ...data, '--type', 'plan.make', '--data', 'second')) as { data: unknown })
+          .data
       assert.deepEqual(await ask('{"a":1}'), { plan: { a: 1 } })
-      assert.deepEqual(await ask('plain words'), { plan: 'plain words' })
+      assert.deepEqual(await ask('plain words', '--text'), { plan: 'plain words' })
       await writeFile(join(folder, 'job.json'), '[1,2]')
       assert.deepEqual(await ask('@job.json'), { plan: [1, 2] })
       const piped = phoenix(['request', 'planner', '-', '--type', 'plan.make', '--json', '--data', 'second'])

@@ -19,7 +19,7 @@ describe('input as people write it', () => {
   let node: Node
   let received: unknown
   const file = async (name: string, content: string | Uint8Array): Promise<string> => {
-    await writeFile(join(folder.path, name), content)
+    await writeFile(join(folder.path, name), content, { mode: 0o600 })
     return join(folder.path, name)
   }
   const echo = (...data: string[]) =>
@@ -193,6 +193,6 @@ describe('input as people write it', () => {
     const json = stdout.read()
     assert.match(json, /^[ -~]+\n$/)
     assert.equal(JSON.parse(json), text)
-    assert.equal((await echo(text)).stdout, `${text}\n`)
+    assert.equal((await echo(text, '--text')).stdout, `${text}\n`)
   })
 })

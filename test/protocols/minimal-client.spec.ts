@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import type { Stream } from '@libp2p/interface'
 import { HeaderDecoder } from '../../protocols/envelope/header/header-decoder.ts'
 import { FrameReader } from '../../protocols/framing/frame-reader.ts'
-import { messagesOf } from '../../protocols/publish-subscribe/codec.ts'
+import { readBatch } from '../../protocols/publish-subscribe/codec.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { RawPeer } from '../kit/raw-peer.ts'
 import { until } from '../kit/until.ts'
@@ -95,11 +95,14 @@ describe('the minimal client page', () => {
 
     const topics = Array.from({ length: 140 }, (_, i) => `news.${i}`)
     for (const topic of topics) await agent.publish(topic, 1, { ordering: 'causal' })
-    await until('the batches', () => batches.flatMap(messagesOf).length === topics.length)
-    assert.deepEqual(
-      batches.flatMap(messagesOf).map(({ topic }) => topic),
-      topics
-    )
+    const received = (): string[] => {
+      // Slots last as long as the stream.
+      const [heads, found] = [[], [] as string[]]
+      for (const batch of batches) readBatch(batch, (topic) => void found.push(topic), heads)
+      return found
+    }
+    await until('the batches', () => received().length === topics.length)
+    assert.deepEqual(received(), topics)
     assert.deepEqual(problems, [])
   })
 })

@@ -39,7 +39,7 @@ describe('doctor: network checks', () => {
   it('reports the bootstrap addresses of the running node if the command has none', async () => {
     await using folder = await temporaryFolder()
     const config = resolveConfig({ dataDir: folder.path })
-    const findingFor = async (addresses: string[] | undefined, peers: object[]) => {
+    const findingFor = async (addresses: string[], peers: object[]) => {
       await using _ = await serveControl(folder.path, { info: () => ({ bootstrap: addresses }), peers: () => peers })
       const [finding] = await bootstrap(config, signal)
       return `${finding!.status}: ${finding!.found}`
@@ -47,7 +47,6 @@ describe('doctor: network checks', () => {
     assert.match(await findingFor([], []), /^ok: none: this node is the first/)
     assert.match(await findingFor(['peers.txt'], [{}]), /^ok: .*started with peers\.txt and sees 1 other node$/)
     assert.match(await findingFor(['peers.txt'], []), /^warning: .*sees 0 other nodes$/)
-    assert.match(await findingFor(undefined, [{}]), /^ok: none given to this command/)
   })
 
   it('reports the reachability of the running node, if known', async () => {

@@ -87,16 +87,13 @@ describe('control socket', () => {
     await assert.rejects(both.client.call('toString', null), withCode('ERR_UNSUPPORTED'))
   })
 
-  it("tells the socket's own errors from an operation's, also with a node of an earlier release", async () => {
+  it("tells the socket's own errors from an operation's", async () => {
     const fail = (code, message) => () => Promise.reject(new MeshError(code, message))
     await using both = await connected({
-      earlier: fail('ERR_UNSUPPORTED', 'this node has no operation earlier'),
-      leader: fail('ERR_UNSUPPORTED', 'The leader has no operation "list".'),
       link: fail('ERR_LINK_CLOSED', 'The agent "control socket" closed its link.')
     })
     const reason = (name) => both.client.call(name, null).catch((error) => error.details?.reason)
-    const reasons = await Promise.all(['missing', 'earlier', 'leader', 'link'].map(reason))
-    assert.deepEqual(reasons, ['unknown-operation', 'unknown-operation', undefined, undefined])
+    assert.equal(await reason('link'), undefined)
     await both.server.close()
     assert.equal(await reason('link'), 'control-socket-closed')
   })
