@@ -13,8 +13,15 @@ export const RELEASE_0_2 = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
 export const RELEASE_0_3 = '4290d05de3e325f6a3de7adf5256bf1bf3bc8321'
 export const RELEASE_0_4 = '9435899f9d077cac434063b4f0a4435e05697622'
 export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4]
-/** 0.5.0. Benchmarks compare the working tree with this release. */
-export const LATEST_RELEASE = '3d1718cee1e23de5aa5b277402e8a37457938d09'
+/** The releases from which `npm run upgrade:record` records fixtures, oldest first. */
+export const COMMITS: Readonly<Record<string, string>> = {
+  '0.2.0': 'e5577e1b862c0d5146826aa225b15dd18a5aae33',
+  '0.3.0': '4290d05de3e325f6a3de7adf5256bf1bf3bc8321',
+  '0.4.0': '9435899f9d077cac434063b4f0a4435e05697622',
+  '0.5.0': '3d1718cee1e23de5aa5b277402e8a37457938d09'
+}
+/** The benchmarks' baseline, and the only release that tests run. */
+export const LATEST_RELEASE: string = Object.values(COMMITS).at(-1)!
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'

@@ -2,49 +2,42 @@ import assert from 'node:assert/strict'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { mock } from 'node:test'
-import { releaseRoot } from '../../scripts/release.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { needs, type Program } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 describe('a copied data folder [slow]', () => {
   afterEach(() => mock.restoreAll())
 
-  for (const version of ['current', 'released']) {
-    const programs: Program[] = version === 'current' ? [] : ['git', 'tar']
-    needs(...programs).it(`delivers new messages to a ${version} receiver, also with the clock set back`, async () => {
-      const create: typeof createNode =
-        version === 'current' ? createNode : (await import(join(releaseRoot(), 'src/index.ts'))).createNode
-      await using folder = await temporaryFolder()
-      await using receiver = await create()
-      const heard: string[] = []
-      await receiver.agent('billing', { receive: ({ data }) => void heard.push(data) })
-      const now = Date.now
-      let ahead = 0
-      mock.method(Date, 'now', () => now() + ahead)
-      for (const [name, hours] of [
-        ['backup', 0],
-        ['discarded', 1],
-        ['restored', 2],
-        ['clock back', 0]
-      ] as const) {
-        ahead = hours * 3_600_000
-        const dataDir = join(folder.path, name)
-        if (name !== 'backup') await cp(join(folder.path, 'backup'), dataDir, { recursive: true })
-        await using node = await createNode({ dataDir, bootstrap: receiver.multiaddrs })
-        await node.ready()
-        const shop = await node.agent('shop')
-        const sent = Array.from({ length: 50 }, (_, i) => `${name} ${i}`)
-        await Promise.all(
-          sent.map(
-            async (data) => (await shop.send('billing', data, { durable: true, delivery: 'exactly-once' })).settled
-          )
+  it('delivers new messages, also with the clock set back', async () => {
+    await using folder = await temporaryFolder()
+    await using receiver = await createNode()
+    const heard: string[] = []
+    await receiver.agent('billing', { receive: ({ data }) => void heard.push(data) })
+    const now = Date.now
+    let ahead = 0
+    mock.method(Date, 'now', () => now() + ahead)
+    for (const [name, hours] of [
+      ['backup', 0],
+      ['discarded', 1],
+      ['restored', 2],
+      ['clock back', 0]
+    ] as const) {
+      ahead = hours * 3_600_000
+      const dataDir = join(folder.path, name)
+      if (name !== 'backup') await cp(join(folder.path, 'backup'), dataDir, { recursive: true })
+      await using node = await createNode({ dataDir, bootstrap: receiver.multiaddrs })
+      await node.ready()
+      const shop = await node.agent('shop')
+      const sent = Array.from({ length: 50 }, (_, i) => `${name} ${i}`)
+      await Promise.all(
+        sent.map(
+          async (data) => (await shop.send('billing', data, { durable: true, delivery: 'exactly-once' })).settled
         )
-        assert.deepEqual(heard.splice(0).sort(), sent.sort())
-      }
-    })
-  }
+      )
+      assert.deepEqual(heard.splice(0).sort(), sent.sort())
+    }
+  })
 
   it('stops one of two running copies, and both log it', async () => {
     await using folder = await temporaryFolder()

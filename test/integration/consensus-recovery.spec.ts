@@ -1,37 +1,28 @@
 import assert from 'node:assert/strict'
 import { chmod, cp, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { releaseRoot } from '../../scripts/release.ts'
 import { makeIdentity } from '../../src/cli/identity.ts'
 import { createNode, type KeyValueGroup, type Node } from '../../src/index.ts'
 import { Phoenix, within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
-import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const WAIT = { timeout: 60_000 }
 const EVENTUAL = { consistency: 'eventual' } as const
 
-needs('git', 'tar').describe('consensus recovery with real sockets and folders [slow]', function () {
+describe('consensus recovery with real sockets and folders [slow]', function () {
   this.timeout(300_000)
   const nodes = new Map<number, Node>()
   const groups: KeyValueGroup[] = []
   let root: Awaited<ReturnType<typeof temporaryFolder>>
   let voters: string[]
-  let released: typeof createNode
 
   const folder = (i: number): string => join(root.path, String(i))
   const addresses = (): string[] => [...nodes.values()].map((node) => String(node.multiaddrs[0]))
 
-  async function start(
-    i: number,
-    create = createNode,
-    bootstrap = addresses(),
-    name = 'config'
-  ): Promise<KeyValueGroup> {
-    const node = await create({ dataDir: folder(i), listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap })
+  async function start(i: number, bootstrap = addresses(), name = 'config'): Promise<KeyValueGroup> {
+    const node = await createNode({ dataDir: folder(i), listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap })
     nodes.set(i, node)
     groups[i] = await node.consensus(name, { voters })
     return groups[i]
@@ -63,10 +54,6 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     return stdout
   }
 
-  before(async () => {
-    released = (await import(pathToFileURL(join(releaseRoot(), 'src/index.ts')).href)).createNode
-  })
-
   beforeEach(async () => {
     root = await temporaryFolder()
     voters = await Promise.all([0, 1, 2].map(async (i) => (await makeIdentity(folder(i))).peerId))
@@ -77,9 +64,9 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     await root[Symbol.asyncDispose]()
   })
 
-  it('follows the manual, fences a running majority of released nodes, and grows again', async () => {
+  it('follows the manual, fences a running majority, and grows again', async () => {
     const [dryRun, recover] = documented() as [string[], string[]]
-    for (const i of [0, 1, 2]) await start(i, released)
+    for (const i of [0, 1, 2]) await start(i)
     await groups[0]!.propose('key', 'kept', WAIT)
     await until('the survivor has the write', async () => (await groups[0]!.read('key', EVENTUAL)) === 'kept')
     assert.match((await within(recover)).stderr, /ERR_CONFIG/, 'the node is running')
@@ -90,7 +77,7 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     assert.match(await succeed(dryRun), new RegExp(`to fence +${voters[1]}`))
     assert.equal((await within(recover.filter((word) => word !== '--yes'))).code, 2)
     assert.match((await within(recover.with(2, 'typo'))).stderr, /ERR_NO_CONSENSUS/)
-    assert.deepEqual((await start(0, createNode, [])).status().voters, voters, 'nothing was changed')
+    assert.deepEqual((await start(0, [])).status().voters, voters, 'nothing was changed')
     await stop(0)
     assert.deepEqual(JSON.parse(await succeed([...recover, '--json'])).removed, voters.slice(1))
 
@@ -101,11 +88,11 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     await until('both are fenced', () => [1, 2].every((i) => groups[i]!.status().role === 'client'))
     assert.equal(await groups[1]!.read('key', WAIT), 'kept')
 
-    // One former member is upgraded and added back, together with a new node that runs the release.
+    // One former member is restarted and added back, together with a new node.
     await stop(1, 2)
     await start(1)
-    await start(3, released)
-    await until('the upgraded member is fenced', () => groups[1]!.status().recovery === 'fenced')
+    await start(3)
+    await until('the restarted member is fenced', () => groups[1]!.status().recovery === 'fenced')
     await survivor.changeVoters(
       [...nodes.values()].map(({ peerId }) => peerId),
       WAIT
@@ -117,7 +104,7 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
 
   it('keeps a restored voter from electing a leader that lacks an acknowledged write', async () => {
     const archive = join(root.path, 'backup')
-    for (const i of [0, 1, 2]) await start(i, i === 1 ? released : createNode)
+    for (const i of [0, 1, 2]) await start(i)
     await groups[0]!.propose('key', 'old', WAIT)
     await groups[2]!.read('key', WAIT)
     await stop(2)
@@ -128,15 +115,15 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     const restored = await start(3)
     await start(2)
     await assert.rejects(restored.read('key', { timeout: 3_000 }), { code: 'ERR_NO_QUORUM', message: /older copy/ })
-    // Only this node can win, so the restored voter rejoins under a leader that runs the release.
-    await start(1, released)
+    // Only this node can win, because only it has the write.
+    await start(1)
     await until('it votes again', () => restored.status().recovery === undefined)
     await stop(1)
     assert.equal(await restored.read('key', WAIT), 'new')
   })
 
-  it('keeps a voter with only its key from voting, in a group with a released node', async () => {
-    for (const i of [0, 1, 2]) await start(i, i === 0 ? released : createNode)
+  it('keeps a voter with only its key from voting', async () => {
+    for (const i of [0, 1, 2]) await start(i)
     await groups[0]!.propose('key', 'old', WAIT)
     await until('the second voter knows the store of the third', async () => {
       const { role, progress } = groups[1]!.status()
@@ -152,7 +139,7 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     const emptied = await start(2)
     await until('it abstains', () => emptied.status().recovery === 'restored')
     await assert.rejects(groups[1]!.read('key', { timeout: 3_000 }), { code: 'ERR_NO_QUORUM' })
-    await start(0, released)
+    await start(0)
     await until('it votes again', () => emptied.status().recovery === undefined)
     await stop(0)
     assert.equal(await emptied.read('key', WAIT), 'new')
@@ -212,7 +199,7 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
   })
 
   it('serves applied state without a majority after kill -9', async () => {
-    const group = await start(1, createNode, [], 'control-plane')
+    const group = await start(1, [], 'control-plane')
     await writeFile(
       join(root.path, 'phoenix.json'),
       JSON.stringify({ controlPlane: { voters }, bootstrap: addresses() })
@@ -229,6 +216,6 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     } finally {
       await victim.stop('SIGKILL')
     }
-    assert.equal(await (await start(0, createNode, [], 'control-plane')).read('key', EVENTUAL), 'last')
+    assert.equal(await (await start(0, [], 'control-plane')).read('key', EVENTUAL), 'last')
   })
 })

@@ -1,11 +1,8 @@
 import assert from 'node:assert/strict'
-import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
-import type { createNode, Node } from '../../src/index.ts'
+import type { Node } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
-import { importRelease } from '../kit/import-release.ts'
 import { insiderAmong } from '../kit/insider.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
-import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 describe('monitoring over real sockets', () => {
@@ -64,43 +61,6 @@ describe('monitoring over real sockets', () => {
       if (data.name !== 'phoenix-command' && names.add(data.name).size === 3) break
     }
   })
-
-  needs('git', 'tar').it('shows a node of the release as too old, with its agents [slow]', async function () {
-    this.timeout(600_000)
-    const release = await importRelease<{ createNode: typeof createNode }>(releaseRoot(), 'src/index.ts')
-    await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })
-    await old.ready({ timeout: 60_000 })
-    await old.agent('legacy')
-    await using observer = await first.observe()
-    const peer = String(old.peerId)
-    await until('the state', () => observer.snapshot().nodes.find((node) => node.peer === peer)?.state === 'too-old')
-    assert.deepEqual(observer.snapshot().agents.find(({ name }) => name === 'legacy')!.hosts, [{ peer, instances: 1 }])
-    await assert.rejects(observer.deadLetters.drop(peer, 'x'), { code: 'ERR_UNSUPPORTED' })
-    assert.deepEqual((await observer.jobs.list({ state: 'running' }, { timeout: 60_000 })).unreachable, [peer])
-  })
-
-  needs('git', 'tar').it(
-    'lists jobs beside a node of the second release, which cannot list its own [slow]',
-    async function () {
-      this.timeout(600_000)
-      const release = await importRelease<{ createNode: typeof createNode }>(
-        releaseRoot(SECOND_RELEASE),
-        'src/index.ts'
-      )
-      await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })
-      await old.ready({ timeout: 60_000 })
-      await using front = await first.agent('front')
-      await using observer = await first.observe()
-      await using oldObserver = await old.observe()
-      const peer = String(old.peerId)
-      await until('its reports', () => observer.snapshot().nodes.find((node) => node.peer === peer)?.state === 'up')
-      await front.send('later', 0, { id: 'job', delay: 3_600_000 })
-      const { jobs, unreachable } = await observer.jobs.list({ state: 'scheduled' }, { timeout: 60_000 })
-      assert.deepEqual([jobs.map(({ id }) => id), unreachable], [['job'], [peer]])
-      await front.cancel('job')
-      await until('the settle span', () => oldObserver.traces.list({ destination: 'later' })[0]?.spanCount === 2)
-    }
-  )
 
   it('resets the link of a node that reports in the name of another', async () => {
     await using insider = await insiderAmong(mesh.nodes)

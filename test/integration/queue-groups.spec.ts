@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
-import { releaseRoot } from '../../scripts/release.ts'
 import type { Node } from '../../src/index.ts'
 import { meshOf } from '../kit/mesh.ts'
-import { needs } from '../kit/programs.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
@@ -58,28 +55,5 @@ describe('queue groups over TCP', () => {
     poison = -1
     await a.deadLetters.replay(letter!.id)
     assert.equal(finished.size, 100)
-  })
-
-  needs('git', 'tar').it('share the publications of a released node, whose log stays readable [slow]', async () => {
-    const released: typeof import('../../src/index.ts') = await import(join(releaseRoot(), 'src/index.ts'))
-    await using mesh = await meshOf({}, {})
-    await using old = await released.createNode({
-      listen: ['/ip4/127.0.0.1/tcp/0'],
-      bootstrap: mesh.nodes[0].multiaddrs.map(String)
-    })
-    await old.ready({ peers: 2 })
-    const planner = await old.agent('planner')
-    const shares = (await Promise.all(mesh.nodes.map(member))).map((subscription) => record(subscription).all)
-    await Promise.all(JOBS.map((job) => planner.publish('jobs', job)))
-    const log = record((await mesh.nodes[0].agent('audit')).subscribe('jobs', { from: 'start' }))
-    await until('all jobs', () => shares.flat().length >= 100 && log.all.length === 100)
-    assert.deepEqual(
-      shares
-        .flat()
-        .map(({ data }) => data)
-        .sort((x, y) => x - y),
-      JOBS
-    )
-    assert.ok(shares.every(({ length }) => length > 0))
   })
 })

@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { importRelease } from '../kit/import-release.ts'
-import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const JOB = { durable: 'replicated', type: 'work', timeout: 60_000 } as const
@@ -54,39 +51,4 @@ describe('replicated jobs on real sockets and disks', () => {
     await until('two runs', () => runs.size >= 2)
     assert.deepEqual(new Set(runs.values()), new Set(['tock']))
   })
-
-  for (const [name, revision] of [
-    ['first', undefined],
-    ['second', SECOND_RELEASE]
-  ] as const) {
-    needs('git', 'tar').it(`gives a worker of the ${name} release at-least-once jobs only [slow]`, async function () {
-      this.timeout(240_000)
-      const release = await importRelease(releaseRoot(revision))
-      await using folder = await temporaryFolder()
-      await using voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 } })
-      await using old = await release.createNode({ bootstrap: voter.multiaddrs.map(String) })
-      const { jobs } = voter
-      const runs: string[] = []
-      await old.agent('worker', {
-        receive: ({ id, data }, ctx) => {
-          runs.push(`${id} ${data.n}`)
-          if (id === 'flaky' && ctx.attempt === 1) throw new Error('once')
-          return 'ignored'
-        }
-      })
-      const front = await voter.agent('front')
-      await front.send('worker', { n: 0 }, { ...JOB, id: 'once', delivery: 'exactly-once' })
-      await front.send('worker', { n: 1 }, { ...JOB, id: 'plain' })
-      await front.send('worker', { n: 2 }, { ...JOB, id: 'flaky', retryDelay: 10 })
-      assert.deepEqual(
-        [await jobs.result('worker', 'plain', WAIT), await jobs.result('worker', 'flaky', WAIT)],
-        [undefined, undefined]
-      )
-      assert.deepEqual(runs.toSorted(), ['flaky 2', 'flaky 2', 'plain 1'])
-      assert.partialDeepStrictEqual(await jobs.get('worker', 'once'), { state: 'waiting', attempts: 0 })
-      await using current = await createNode({ bootstrap: voter.multiaddrs })
-      await current.agent('worker', { receive: () => 'new' })
-      await until('the new worker has run the job', async () => (await jobs.get('worker', 'once'))?.result === 'new')
-    })
-  }
 })

@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { importRelease } from '../kit/import-release.ts'
-import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 import { NAMED, range, read, SHARED, sorted } from '../pubsub/replicated/kit.ts'
 
@@ -54,35 +51,4 @@ describe('replicated topics on real sockets and disks', () => {
   it('keep publications and positions while every process is replaced', () => replaceEveryProcess(100_000))
 
   it('keep a publication of 15 MiB while every process is replaced [slow]', () => replaceEveryProcess(15 * 2 ** 20))
-
-  for (const [name, revision] of [
-    ['first', undefined],
-    ['second', SECOND_RELEASE]
-  ] as const) {
-    needs('git', 'tar').it(
-      `reach subscribers of the ${name} release, and new ones only once [slow]`,
-      async function () {
-        this.timeout(240_000)
-        const release = await importRelease(releaseRoot(revision))
-        await using folder = await temporaryFolder()
-        await using voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 } })
-        await using old = await release.createNode({ bootstrap: voter.multiaddrs.map(String) })
-        await using current = await createNode({ bootstrap: voter.multiaddrs })
-        const shop = await voter.agent('shop')
-        await shop.publish('probe', 0, REPLICATED)
-        await Promise.all([old.ready(), current.ready()])
-        const kinds = [{}, { delivery: 'at-least-once' }, { from: 'now' }] as const
-        const agents = [await old.agent('old'), await current.agent('current')]
-        const subscriptions = agents.flatMap((agent) => kinds.map((options) => agent.subscribe('news', options)))
-        if (revision !== undefined) subscriptions.push(agents[0]!.subscribe('news', { queue: 'old' }))
-        await Promise.all(subscriptions.map(({ ready }) => ready))
-        const readers = subscriptions.map((subscription) => read(subscription))
-        for (const n of range(0, 3)) await shop.publish('news', n, REPLICATED)
-        // It follows the copies on their streams and in the log.
-        await shop.publish('news', 3)
-        await until('all have every publication', () => readers.every(({ got }) => new Set(got).size === 4))
-        for (const { got, errors } of readers) assert.deepEqual([sorted(got), errors], [range(0, 4), []])
-      }
-    )
-  }
 })

@@ -4,13 +4,11 @@ import { copyFile, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
-import { RELEASE_0_4, releaseRoot } from '../../scripts/release.ts'
 import { pemOfList, SeededCertificate } from '../../scripts/simulate/scenarios/revocation-lists/seeded-authority.ts'
 import { createNode, type Node, type NodeEvent, type NodeOptions } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
-import { importRelease } from '../kit/import-release.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
 import { needs } from '../kit/programs.ts'
 import { collect, type Recording, record } from '../kit/record.ts'
@@ -25,7 +23,6 @@ interface HostOptions extends NodeOptions {
   issuer?: SeededCertificate
   /** The content of a file that `crl` names. */
   crl?: Buffer
-  create?: typeof createNode
 }
 
 describe('revocation lists in a mesh [slow]', () => {
@@ -47,7 +44,7 @@ describe('revocation lists in a mesh [slow]', () => {
 
   /** Each host has its own folder, and an agent with its name. */
   async function start(name: string, through?: Host, given: HostOptions = {}): Promise<Host> {
-    const { issuer = root, crl, create = createNode, ...options } = given
+    const { issuer = root, crl, ...options } = given
     await mkdir(at(name), { recursive: true })
     await writeFile(at(name, 'ca.crt'), root.cert)
     if (crl !== undefined) await give(name, crl)
@@ -55,7 +52,7 @@ describe('revocation lists in a mesh [slow]', () => {
     const certificate = { cert, key, ca: at(name, 'ca.crt'), ...(crl && { crl: at(name, 'ca.crl') }) }
     const bootstrap = through?.node.multiaddrs.map(String) ?? []
     const security = { certificate, ...options.security }
-    const node = await create({ name, bootstrap, logger: false, ...options, security, start: false })
+    const node = await createNode({ name, bootstrap, logger: false, ...options, security, start: false })
     nodes.push(node)
     const events = record(node.events())
     await node.start()
@@ -254,26 +251,5 @@ describe('revocation lists in a mesh [slow]', () => {
     await hosts[2]!.node.stop()
     await copy('ca.crl', 'laptop')
     assert.match(await doctor('laptop'), /failure +revocation: this node's certificate is revoked/)
-  })
-
-  needs('git', 'tar').it('pass a server of 0.4.0, which rejects nothing and which doctor names', async () => {
-    const { createNode: create } = await importRelease(releaseRoot(RELEASE_0_4))
-    const overlay = { type: 'client-server' } as const
-    const cloud = await start('cloud', undefined, { create, overlay: { ...overlay, server: true } })
-    const office = await start('office', cloud, { overlay, dataDir: at('data') })
-    const shop = await start('shop', cloud, { overlay })
-    await joined(cloud, office, shop)
-    await give('shop', REMOVAL)
-    await applied(office)
-    await ping(office, cloud)
-    for (const { events } of [cloud, office, shop])
-      assert.deepEqual(
-        events.all.filter(({ kind }) => /refused|link-/.test(kind)),
-        []
-      )
-    const { stdout } = await within(['doctor', '--data', at('data')], {})
-    assert.match(stdout, /warning +revocation: these peers take no lists from the mesh: cloud\n/)
-    await office.node.stop()
-    await start('office', cloud, { create, overlay, dataDir: at('data') })
   })
 })

@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { createNode, type NodeOptions } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { needs } from '../kit/programs.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
@@ -169,27 +166,22 @@ describe('a mesh with roles', () => {
     assert.match(await doctor('api.crt', 'MC4CAQAw/BQYDK2Vw'), /nor a readable file\n/)
   })
 
-  for (const release of [undefined, SECOND_RELEASE])
-    needs('git', 'tar').it(
-      `admits the ${release ? 'second' : 'first'} release without a role in transitional mode, and a command with one [slow]`,
-      async () => {
-        await using roles = await setUpRoles()
-        const released = await import(pathToFileURL(join(releaseRoot(release), 'src/index.ts')).href)
-        await using ledger = await createNode(roles.as('ledger', true))
-        await ledger.agent('books', { handle })
-        await using old = await (released.createNode as typeof createNode)({ bootstrap: ledger.multiaddrs })
-        await old.ready()
-        await assert.rejects((await old.agent('worker')).request('books', {}, { type: 'read' }), {
-          code: 'ERR_FORBIDDEN'
-        })
-        const { stdout, stderr } = await within(
-          ['request', 'books', '{}', '--type', 'read', '--bootstrap', String(ledger.multiaddrs[0])],
-          {
-            PHOENIX_SECURITY_CERTIFICATE_CERT: join(roles.path, 'worker.crt'),
-            PHOENIX_SECURITY_CERTIFICATE_KEY: join(roles.path, 'worker.key')
-          }
-        )
-        assert.equal(stdout, '120\n', stderr)
+  it('admits a node without a role in transitional mode, and a command with one [slow]', async () => {
+    await using roles = await setUpRoles()
+    await using ledger = await createNode(roles.as('ledger', true))
+    await ledger.agent('books', { handle })
+    await using plain = await createNode({ bootstrap: ledger.multiaddrs })
+    await plain.ready()
+    await assert.rejects((await plain.agent('worker')).request('books', {}, { type: 'read' }), {
+      code: 'ERR_FORBIDDEN'
+    })
+    const { stdout, stderr } = await within(
+      ['request', 'books', '{}', '--type', 'read', '--bootstrap', String(ledger.multiaddrs[0])],
+      {
+        PHOENIX_SECURITY_CERTIFICATE_CERT: join(roles.path, 'worker.crt'),
+        PHOENIX_SECURITY_CERTIFICATE_KEY: join(roles.path, 'worker.key')
       }
     )
+    assert.equal(stdout, '120\n', stderr)
+  })
 })

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
-import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
+import { createNode, type NodeOptions } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
 import { HostProcess } from '../kit/host-process.ts'
-import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const SCRIPT = new URL('./scripts.ts', import.meta.url)
@@ -93,29 +90,5 @@ describe('a rolling update that waits only for /readyz [slow]', function () {
       assert.ok(data === dataOf(next), `publication ${next} of ${count}`)
       if (++next === count) break
     }
-  })
-
-  needs('git', 'tar').it('upgrades voters of 0.2.0', async () => {
-    const released = await import(pathToFileURL(join(releaseRoot(RELEASE_0_2), 'src/index.ts')).href)
-    await using root = await temporaryFolder()
-    const { optionsOf, ready } = await votersIn(root.path)
-    const nodes: Node[] = await Promise.all(VOTERS.map((i) => released.createNode(optionsOf(i))))
-    await using _nodes = {
-      [Symbol.asyncDispose]: async () => void (await Promise.all(nodes.map((node) => node.stop())))
-    }
-    await until('the groups', () =>
-      nodes.every((node) => node.controlPlane().groups.filter(({ applied }) => applied > 0).length === 2)
-    )
-    for (const i of VOTERS) {
-      await nodes[i]!.stop()
-      const front = await nodes[(i + 1) % 3]!.agent(`front-${i}`)
-      await front.send('worker', i, REPLICATED)
-      const { applied } = nodes[(i + 1) % 3]!.controlPlane().groups[0]!
-      nodes[i] = await createNode(optionsOf(i))
-      await ready(i)
-      assert.ok(nodes[i].controlPlane().groups[0]!.applied >= applied)
-      if (i < 2) assert.match((await nodes[i].safeToStop()).reasons[0]!, /runs an earlier release/)
-    }
-    await until('a voter may stop', async () => (await nodes[0]!.safeToStop()).safe)
   })
 })

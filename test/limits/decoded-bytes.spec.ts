@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { createConnection } from 'node:net'
 import { join } from 'node:path'
-import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { heapProblem, maxDecodedBytes } from '../../src/base/decode-budget.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { connectControl } from '../../src/system/control/client.ts'
@@ -211,23 +210,17 @@ describe('limits.decodedBytes', function () {
       assert.deepEqual(data, WIDE)
   })
 
-  for (const commit of [undefined, SECOND_RELEASE]) {
-    needs('git', 'tar').it(
-      `is understood by a sender of the ${commit === undefined ? 'first' : 'second'} release [slow]`,
-      async () => {
-        const release: { createNode: typeof createNode } = await import(join(releaseRoot(commit), 'src/index.ts'))
-        await using folder = await temporaryFolder()
-        await using node = await createNode(LOW)
-        await serve(node, 'low')
-        await using old = await release.createNode({ bootstrap: node.multiaddrs, dataDir: folder.path })
-        await old.ready({ peers: 1, ...PATIENT })
-        const sender = await old.agent('sender')
-        await assert.rejects(sender.request('low', WIDE, PATIENT), TOO_LARGE)
-        await sender.send('low', WIDE, { delivery: 'at-least-once', durable: true })
-        await until('the dead letter', async () => (await Array.fromAsync(old.deadLetters.list())).length > 0)
-        assert.match((await Array.fromAsync(old.deadLetters.list()))[0]!.reason, TOO_LARGE.message)
-        assert.equal((await sender.request('low', [1], PATIENT)).data, 1)
-      }
-    )
-  }
+  it('is reported to the sender of a request and of a durable message [slow]', async () => {
+    await using folder = await temporaryFolder()
+    await using node = await createNode(LOW)
+    await serve(node, 'low')
+    await using peer = await createNode({ bootstrap: node.multiaddrs, dataDir: folder.path })
+    await peer.ready({ peers: 1, ...PATIENT })
+    const sender = await peer.agent('sender')
+    await assert.rejects(sender.request('low', WIDE, PATIENT), TOO_LARGE)
+    await sender.send('low', WIDE, { delivery: 'at-least-once', durable: true })
+    await until('the dead letter', async () => (await Array.fromAsync(peer.deadLetters.list())).length > 0)
+    assert.match((await Array.fromAsync(peer.deadLetters.list()))[0]!.reason, TOO_LARGE.message)
+    assert.equal((await sender.request('low', [1], PATIENT)).data, 1)
+  })
 })

@@ -3,10 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { corruptError } from '../errors.ts'
 
-/**
- * The manifest lies outside `store`, so that it reveals the loss of that folder. It lies inside `groups`, because
- * earlier releases refuse a backup with any other top-level name.
- */
+/** The manifest lies outside `store`, so that it reveals the loss of that folder. */
 export const MANIFEST_PATH = 'groups/manifest'
 
 const FORMAT = 1

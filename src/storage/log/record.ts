@@ -8,17 +8,16 @@ import zlib from 'node:zlib'
  *
  * Each checksum is the CRC-32 of the fields after it. The magic lets a scan find the next record after damage.
  *
- * The stamp identifies the data folder that wrote the file. Releases without a manifest write 0 and ignore it.
+ * The stamp identifies the data folder that wrote the file. It is 0 in the files of 0.1.0, which had no manifest.
  *
  * `behind` counts the records, including this one, that were unsynced when it was appended. `index - behind` is called
  * the witness: all records up to it had been synced. A hole at or below a witness is damage to acknowledged data. A
  * hole above every witness may be a write torn by a crash.
+ *
+ * New files have this format. Format 1 has the same layout, and is read in the same way.
  */
-const BASE_FORMAT = 1
-/** The same layout. It marks a publication log whose records share heads, so that earlier releases refuse it. */
-export const SHARED_HEADS_FORMAT = 2
-/** The newest format that this version reads. */
 export const FORMAT = 2
+export const SHARED_HEADS_FORMAT = 2
 export const HEADER_BYTES = 24
 
 const RECORD_MAGIC = 0xb7e3_9c5a
@@ -28,10 +27,10 @@ const SEGMENT_MAGIC = 0xb7e3_9c53
 export const RECORD_MARK = Buffer.alloc(4)
 RECORD_MARK.writeUInt32LE(RECORD_MAGIC)
 
-export function segmentHeader(first: number, stamp = 0, format = BASE_FORMAT): Buffer {
+export function segmentHeader(first: number, stamp = 0): Buffer {
   const header = Buffer.alloc(HEADER_BYTES)
   header.writeUInt32LE(SEGMENT_MAGIC, 0)
-  header.writeUInt32LE(format, 8)
+  header.writeUInt32LE(FORMAT, 8)
   header.writeUInt32LE(stamp, 12)
   header.writeDoubleLE(first, 16)
   header.writeUInt32LE(zlib.crc32(header.subarray(8)), 4)

@@ -68,8 +68,6 @@ export class SegmentLog {
   #closed = false
   /** The next write begins a new segment. */
   #rollOver = false
-  /** The format of new segments, unless it is the base format. */
-  #format: number | undefined
   /** Damaged ranges that were reported, as `<segment>:<offset>`. */
   readonly #reported = new Set<string>()
 
@@ -142,8 +140,7 @@ export class SegmentLog {
   }
 
   /** Writes the open group and all later ones to segments of this format. */
-  raiseFormat(format: number): void {
-    this.#format = format
+  raiseFormat(_format: number): void {
     this.rollOver()
   }
 
@@ -300,7 +297,7 @@ export class SegmentLog {
   async #begin(first: number): Promise<void> {
     this.#current = undefined
     this.#rollOver = false
-    this.#current = await this.#segments.add(first, this.#format)
+    this.#current = await this.#segments.add(first)
   }
 
   /**

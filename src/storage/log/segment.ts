@@ -89,11 +89,11 @@ export class Segment {
 }
 
 /** Creates an empty segment atomically: it is synced under another name first. */
-export async function createSegment(disk: Disk, number: number, first: number, format?: number): Promise<Segment> {
+export async function createSegment(disk: Disk, number: number, first: number): Promise<Segment> {
   const name = nameOf(number)
   const file = await disk.open(name + NEW)
   try {
-    await file.write(segmentHeader(first, disk.stamp, format), 0)
+    await file.write(segmentHeader(first, disk.stamp), 0)
     await file.sync()
     await disk.rename(name + NEW, name)
     await disk.sync()

@@ -33,8 +33,8 @@ export class Segments {
   }
 
   /** Starts a new segment at record index `first`. */
-  async add(first: number, format?: number): Promise<Segment> {
-    const segment = await createSegment(this.#disk, ++this.#number, first, format)
+  async add(first: number): Promise<Segment> {
+    const segment = await createSegment(this.#disk, ++this.#number, first)
     const former = this.#all.at(-1)!
     this.#all.push(segment)
     this.#sealedBytes += former.end
