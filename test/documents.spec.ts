@@ -15,13 +15,7 @@ import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/cons
 import { KIND as OVERLAY } from '../protocols/overlay/constants.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
 import { Kind as PointToPoint } from '../protocols/point-to-point/constants.ts'
-import {
-  BACKLOGS_KEY,
-  COMPACT_FEATURE,
-  FRAME,
-  GAP_NOTICES_KEY,
-  REPAIR_SINCE_KEY
-} from '../protocols/publish-subscribe/constants.ts'
+import { BACKLOGS_KEY, FRAME } from '../protocols/publish-subscribe/constants.ts'
 import { Kind as Raft } from '../protocols/raft/constants.ts'
 import { ENTRY_PREFIX as RATE_PREFIX, Kind as RateLimits } from '../protocols/rate-limits/constants.ts'
 import { TAG_ENTRY } from '../protocols/rejoin/constants.ts'
@@ -32,7 +26,7 @@ import { LISTING_FRAME } from '../protocols/subscriber-listings/constants.ts'
 import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { PUBLISHING_KEY } from '../src/consensus/control-plane/ordered-readers.ts'
 import { groupEntry } from '../src/consensus/total-order/sequences.ts'
-import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest/interest-view.ts'
+import { CHANNELS_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest/interest-view.ts'
 import { candidateKey, ORPHANS_KEY } from '../src/routing/core/placed-names.ts'
 import { agentKey } from '../src/routing/route-sync.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
@@ -101,12 +95,8 @@ describe('the documents', () => {
       'load',
       `${SUBSCRIPTION_PREFIX}<id>`,
       CHANNELS_KEY,
-      QUEUES_KEY,
       VACANCIES_KEY,
       BACKLOGS_KEY,
-      GAP_NOTICES_KEY,
-      REPAIR_SINCE_KEY,
-      COMPACT_FEATURE,
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,
