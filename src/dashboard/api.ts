@@ -43,9 +43,7 @@ export interface Calls {
   drop(params: { peer: string; id: string }): null
   jobCounts(params: Record<string, never>): JobCounts[]
   /** `after` is the `next` of the previous page. */
-  jobs(params: Pick<JobQuery, 'agent' | 'state' | 'id'> & { after: string | undefined }): JobPage
-  /** A separate call, because a node of 0.2.0 would ignore the other filters in `jobs`. */
-  filteredJobs(params: JobQuery & { after: string | undefined }): JobPage
+  jobs(params: JobQuery & { after: string | undefined }): JobPage
   job(params: JobName): JobDetails | null
   jobTimeline(params: JobName): JobTimeline
   /** A step of the timeline, with its whole value or error. */

@@ -1,5 +1,5 @@
 import { MeshError } from '../../protocols/errors.ts'
-import { SOCKET_CLOSED, UNKNOWN_OPERATION } from '../system/control/types.ts'
+import { SOCKET_CLOSED } from '../system/control/types.ts'
 
 /** A connection to the control operations of a node. See `src/cli/operations/dashboard-operations.ts`. */
 export interface Connection extends AsyncDisposable {
@@ -30,7 +30,8 @@ export class Backend implements Connection {
     try {
       return await (await connection).call(name, params, signal)
     } catch (error) {
-      throw this.#failed(connection, error)
+      this.#forgetIfClosed(connection, error)
+      throw error
     }
   }
 
@@ -39,20 +40,14 @@ export class Backend implements Connection {
     try {
       yield* (await connection).stream(name, params, signal)
     } catch (error) {
-      throw this.#failed(connection, error)
+      this.#forgetIfClosed(connection, error)
+      throw error
     }
   }
 
-  /** Forgets a closed connection, and returns the error to report. */
-  #failed(connection: Promise<Connection>, error: unknown): unknown {
-    if (!(error instanceof MeshError)) return error
-    if (error.details?.reason === UNKNOWN_OPERATION) {
-      const message =
-        'The node runs a release without the dashboard or this view. Upgrade and restart it, or use --bootstrap.'
-      return new MeshError('ERR_UNSUPPORTED', message, { cause: error })
-    }
-    if (error.details?.reason === SOCKET_CLOSED && this.#connection === connection) this.#connection = undefined
-    return error
+  #forgetIfClosed(connection: Promise<Connection>, error: unknown): void {
+    const isClosed = error instanceof MeshError && error.details?.reason === SOCKET_CLOSED
+    if (isClosed && this.#connection === connection) this.#connection = undefined
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

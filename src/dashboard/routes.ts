@@ -58,7 +58,6 @@ export function routesOf(
     scheduleData: forward('dashboardScheduleData'),
     runSchedule: forward('dashboardRunSchedule'),
     unschedule: forward('dashboardUnschedule'),
-    filteredJobs: forward('dashboardFilteredJobs'),
     jobTimeline: forward('dashboardJobTimeline'),
     jobStep: forward('dashboardJobStep'),
     jobUnread: forward('dashboardJobUnread'),

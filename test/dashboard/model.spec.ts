@@ -83,8 +83,8 @@ describe("the dashboard's page [fast]", () => {
       const mesh = new Mesh({ at: 0, observer: '', partial: false, nodes, omitted, ...lists })
       return problemsOf(mesh).map(({ subject, text }) => `${subject} ${text}`)
     }
-    assert.deepEqual(problems('up', 'left', 'too-old'), [])
-    assert.deepEqual(problems('left', 'too-old'), ['No node is reporting'])
+    assert.deepEqual(problems('up', 'left'), [])
+    assert.deepEqual(problems('left'), ['No node is reporting'])
     assert.deepEqual(problems('up', 'silent'), ['n1 has stopped reporting'])
   })
 

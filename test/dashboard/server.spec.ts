@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { gzipSync } from 'node:zlib'
-import { MeshError } from '../../protocols/errors.ts'
 import { localSession } from '../../src/cli/session.ts'
 import { type Dashboard, startDashboard } from '../../src/dashboard/server.ts'
 import { createNode, type Node } from '../../src/index.ts'
@@ -98,17 +97,6 @@ describe('the dashboard server', () => {
     assert.ok(lines.split('\n').length < 250)
     response.destroy()
     await until('the end of the subscription', async () => (await publisher.publish('busy', 1)).subscribers === 0)
-  })
-
-  it('tells the page if the node is too old', async () => {
-    const refuse = () => {
-      throw new MeshError('ERR_UNSUPPORTED', 'no', { details: { reason: 'unknown-operation' } })
-    }
-    const connection = { call: refuse, stream: refuse, [Symbol.asyncDispose]: async () => {} }
-    await using old = await startDashboard({ ...LISTEN, connect: async () => connection })
-    const { origin, searchParams } = new URL(old.url)
-    const headers = { authorization: `Bearer ${searchParams.get('token')}`, 'content-type': 'application/json' }
-    assert.match(await text(await open(`${origin}/api/snapshot`, headers, '{"viewer":"a"}')), /Upgrade and restart it/)
   })
 })
 

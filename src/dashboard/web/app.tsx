@@ -103,8 +103,7 @@ function useJobTotals(mesh: Mesh | undefined): JobTotals | undefined {
   const { value, failure } = usePoll(`jobs ${hasJobs}`, JOBS_POLL_MS, async (signal) => {
     if (!hasJobs) return undefined
     const counts = await call('jobCounts', {}, { signal })
-    // A control plane of 0.2.0 has counts, but no pauses.
-    return { counts, pauses: await call('pauses', {}, { signal }).catch(() => []) }
+    return { counts, pauses: await call('pauses', {}, { signal }) }
   })
   return failure ? undefined : value
 }

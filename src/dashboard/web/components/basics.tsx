@@ -117,10 +117,8 @@ export function Notice({ tone, title, children }: Parent & { tone: Tone; title?:
 }
 
 export function FailureNotice({ failure }: { failure: Failure }) {
-  // An earlier release lacks a part of the page, which is no incident.
-  const isOld = failure.code === 'ERR_UNSUPPORTED'
   return (
-    <Notice tone={isOld ? 'neutral' : 'bad'} title={isOld ? 'Unavailable' : failure.code}>
+    <Notice tone="bad" title={failure.code}>
       {failure.message}
     </Notice>
   )

@@ -14,7 +14,7 @@ export interface JobTotals {
   pauses: readonly JobPause[]
 }
 
-/** The labels of the filters that 0.2.0 lacks. */
+/** The labels of the filters beyond the agent, the state and the id. */
 export const REFINEMENTS = {
   type: 'Type',
   tenant: 'Tenant',

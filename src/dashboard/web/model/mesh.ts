@@ -20,7 +20,6 @@ const STATES: Record<NodeState | 'starting' | 'overloaded' | 'draining' | 'recon
   starting: { label: 'Starting', tone: 'neutral', meaning: 'is starting' },
   draining: { label: 'Draining', tone: 'neutral', meaning: 'is finishing its jobs before it stops' },
   left: { label: 'Left', tone: 'neutral', meaning: 'stopped gracefully' },
-  'too-old': { label: 'Too old', tone: 'neutral', meaning: 'runs a release that sends no reports' },
   forbidden: { label: 'No access', tone: 'warn', meaning: 'does not grant this node the admin permission' },
   overloaded: { label: 'Overloaded', tone: 'warn', meaning: 'is overloaded and sheds work' },
   silent: { label: 'Silent', tone: 'warn', meaning: 'has stopped reporting' },

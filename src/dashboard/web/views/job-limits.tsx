@@ -1,6 +1,6 @@
 /** The limits and tenants of the Jobs view, and the usage of one job. */
 
-import type { JobCounts, JobHold, JobLimit, JobTenant } from '../../../jobs/types.ts'
+import type { JobCounts, JobLimit, JobTenant } from '../../../jobs/types.ts'
 import type { JobQuery, JobSummary } from '../../api.ts'
 import { Badge, Card, FailureNotice, Meter } from '../components/basics.tsx'
 import { AgentLink } from '../components/links.tsx'
@@ -37,8 +37,7 @@ function Use({ value, max, isEach }: { value: number; max: number | undefined; i
 
 export function Limits({ mesh, filter, actions, isOffline }: JobsCardProps) {
   const { value = [], failure } = useCall('limits', {}, SLOW_POLL_MS, actions.revision)
-  // An earlier release has no limits to show.
-  const notice = failure && !isOffline && failure.code !== 'ERR_UNSUPPORTED' && <FailureNotice failure={failure} />
+  const notice = failure && !isOffline && <FailureNotice failure={failure} />
   const rows = value.filter((limit) => mayApply(limit, filter))
   if (rows.length === 0 && !notice) return null
   const columns: Column<JobLimit>[] = [
@@ -49,7 +48,7 @@ export function Limits({ mesh, filter, actions, isOffline }: JobsCardProps) {
         <>
           <span title={limitName(limit)}>{limitName(limit)}</span>
           {limit.weight !== undefined && <small>weight {amount(limit.weight)}</small>}
-          {holdsOf(limit).map(({ tenant, provider, until }) => (
+          {limit.holds?.map(({ tenant, provider, until }) => (
             <small key={JSON.stringify([tenant, provider])}>
               <Badge tone="warn">Retry-After</Badge> {provider && `of ${provider} `}
               {tenant && `for ${tenant === EACH_TENANT ? 'all tenants' : tenant} `}
@@ -88,11 +87,6 @@ export function Limits({ mesh, filter, actions, isOffline }: JobsCardProps) {
       </div>
     </Card>
   )
-}
-
-/** A leader of 0.4.0 gives only the time. */
-function holdsOf({ holds, heldUntil }: JobLimit): readonly JobHold[] {
-  return holds ?? (heldUntil === undefined ? [] : [{ until: heldUntil }])
 }
 
 function LimitTenants({ agent, resource, tenants }: JobLimit) {

@@ -9,7 +9,7 @@ import { AgentLink, NodeLink, NodeLinks, TraceLink } from '../components/links.t
 import { type Column, Table } from '../components/table.tsx'
 import { useCall, useHold, usePoll } from '../hooks.ts'
 import { age, count, plural } from '../model/format.ts'
-import { actionOn, isRefined, queueName, shareOf } from '../model/jobs.ts'
+import { actionOn, queueName, shareOf } from '../model/jobs.ts'
 import { limitName } from '../model/limits.ts'
 import type { Mesh, Tone } from '../model/mesh.ts'
 import { href, updateQuery } from '../route.ts'
@@ -29,7 +29,7 @@ interface ReplicatedJobsProps extends JobsCardProps {
 export function ReplicatedJobs({ mesh, filter, cursors, total, isOffline, actions }: ReplicatedJobsProps) {
   const query = { ...filter, after: cursors.at(-1) }
   const scope = JSON.stringify(query)
-  const polled = useCall(isRefined(filter) ? 'filteredJobs' : 'jobs', query, JOB_POLL_MS, actions.revision)
+  const polled = useCall('jobs', query, JOB_POLL_MS, actions.revision)
   const latest = polled.value?.jobs ?? []
   const { held, handlers } = useHold(latest.length > 0 ? { scope, latest } : undefined)
   // Rows keep their place under the pointer. The state of one that has left the page is no longer known.
