@@ -16,14 +16,13 @@ import {
   type Section,
   UPDATE_KINDS,
   type Update,
-  versionOf,
   type WireUpdate
 } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
 /** `address` sets the agent and worker of the updates that follow. */
 const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6, limit: 7, lift: 8 } as const
-/** Each kind of update has a tag from `byId` on, and one from `byAlias` on. */
+/** Each kind of update has a tag from `byId` on. Logs of 0.3.0 to 0.5.0 also have the same updates from `byAlias` on. */
 const UpdateTag = { byId: 16, byAlias: 32 } as const
 
 const SETBACK_FIELDS = new Map([SETBACKS, ...Object.values(FACTS)].flatMap((table: Table) => Object.entries(table)))
@@ -35,11 +34,9 @@ export function encodeCommand(
   sections: readonly Section[],
   sizeHint = 256
 ): Uint8Array {
-  const out = new ByteWriter(sizeHint).number(versionOf(limits)).number(time)
+  const out = new ByteWriter(sizeHint).number(COMMAND_VERSION).number(time)
   out.number(limits.backlog).number(limits.backlogBytes).number(limits.retention).number(limits.finishedBytes)
-  out.number(limits.ttl)
-  if (limits.progressBytes !== undefined) out.number(limits.progressBytes)
-  if (versionOf(limits) > 2) out.number(Number(limits.hasRules === true))
+  out.number(limits.ttl).number(limits.progressBytes).number(Number(limits.hasRules))
   let last: Update | undefined
   let packed = EMPTY
   for (const section of sections) {
@@ -71,7 +68,7 @@ function mapOf(update: Update): object | undefined {
 
 function writeUpdate(out: ByteWriter, update: Update, map: Uint8Array): void {
   const { kind, id, sequence, attempt } = update
-  out.number((update.isAlias ? UpdateTag.byAlias : UpdateTag.byId) + UPDATE_KINDS.indexOf(kind)).text(id)
+  out.number(UpdateTag.byId + UPDATE_KINDS.indexOf(kind)).text(id)
   out.number(sequence).number(attempt).number(amountOf(update))
   writeValue(out.bytes(map), update)
 }
@@ -139,9 +136,8 @@ export function decodeCommand(bytes: Uint8Array): Command {
     retention: input.number(),
     finishedBytes: input.number(),
     ttl: input.number(),
-    progressBytes: version === 1 ? undefined : input.number(),
-    ...(version > 2 && { version }),
-    ...(version > 2 && input.number(1) === 1 && { hasRules: true })
+    progressBytes: version > 1 ? input.number() : Number.POSITIVE_INFINITY,
+    hasRules: version > 2 && input.number(1) === 1
   }
   const items: Command['items'][number][] = []
   const text = (): string => readText(input)
@@ -168,7 +164,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
     else if (tag === Tag.reach) items.push({ kind: 'reach', flow: text(), reach: input.number() })
     else items.push(readUpdate(input, tag, agent, worker, repeating))
   }
-  return { time, limits, items }
+  return { version, time, limits, items }
 }
 
 function readUpdate(

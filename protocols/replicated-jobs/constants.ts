@@ -4,36 +4,15 @@ export { MAX_TEXT_BYTES } from '../paged-groups/constants.ts'
 
 export const REPLICATED_JOBS = '/phoenix/replicated-jobs/1.0.0'
 
-/** The entry of `Hello.features` by which a worker announces that it reports its runs. */
-export const REPLICATED_JOBS_FEATURE = 'replicated-jobs'
-
-/** The entry of `Hello.features` of a worker that can resume a job after a wait, and undo one. */
-export const JOB_WAITS_FEATURE = 'job-waits'
-
-/** The entry of `Hello.features` of a worker that holds a job's failed calls until its `retryAt`. */
-export const JOB_RETRY_AT_FEATURE = 'job-retry-at'
-
-/** The entry of `Hello.features` of a worker that can replay a job whose journal has a `request` note. */
-export const JOB_UNITS_FEATURE = 'job-units'
-
 /** The name of the Raft group. */
 export const JOBS_GROUP = 'jobs'
 
-/** The highest version of commands and snapshots. */
+/** The version in which commands and snapshots are written. Stored ones may have any version from 1 on. */
 export const COMMAND_VERSION = 4
-
-/** The version that has last changed the format of a step. */
-export const STEP_VERSION = 3
-
-/** The calls of a client that need this release on every voter. */
-export const NEW_CALLS: readonly string[] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
-
-/** Those that need version 3. */
-export const WAIT_CALLS: readonly string[] = ['notify', 'select', 'extend', 'limit', 'limits']
 
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
-/** The steps and parts in one report. Only a leader that takes large reports takes more than `MAX_ITEMS`. */
+/** The steps and parts in one report. Only a large report has more than `MAX_ITEMS`. */
 export const MAX_REPORTED_PARTS = 16_384
 /** The combinations of agent, type and priority that may have jobs at one time. */
 export const MAX_FLOWS = 10_000
@@ -70,9 +49,9 @@ export const MAX_UNREACHED = 20
 
 /** The deadline of a wait without a timeout, in ms since 1970. */
 export const NEVER = 2 ** 48
-/** The most names of one wait, and for a leader of 0.4.0 in each list of what a job waits for. */
+/** The most names of one wait. */
 export const MAX_AWAITED = 32
-/** The size of each such list for later leaders. */
+/** The size of each list of what a job waits for. */
 export const MAX_AWAITED_LIST = { count: 65_536, bytes: 2 ** 20 } as const
 export const MAX_NOTIFICATION_NAME_BYTES = 256
 export const MAX_NOTIFICATION_BYTES = 2 ** 20
@@ -143,7 +122,7 @@ export const Verdict = {
   full: 3,
   /** The job is paused. The worker returns it, unless it has started. */
   recall: 4,
-  /** Like `drop`, and the job goes on without this run. Earlier releases take it for `drop`. */
+  /** Like `drop`, and the job goes on without this run. */
   moved: 5
 } as const
 

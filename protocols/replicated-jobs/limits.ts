@@ -1,4 +1,4 @@
-/** The formats of tenants, limits, budgets and usage. They need version 3. */
+/** The formats of tenants, limits, budgets and usage. */
 
 import * as b from '../envelope/control/binary-fields.ts'
 import * as f from '../envelope/control/fields.ts'
@@ -72,7 +72,6 @@ export const REPORTED_USAGE = f.map({
   granted: CALL_AMOUNTS,
   grantedAt: f.count,
   holdMs: f.count,
-  // Only version 4 reads the following.
   /** Set unless the function has thrown. */
   state: f.optional(f.oneOf(['running', 'returned'])),
   provider: LABEL,
@@ -96,7 +95,6 @@ export const ESTIMATE = {
   uses: AMOUNTS,
   /** A step around it has an estimate. */
   isNested: f.optional(f.flag),
-  // Only version 4 has the following.
   guesses: f.optional(f.list<Guess>(f.tuple(f.name(MAX_RESOURCE_BYTES), AMOUNT, AMOUNT), MAX_RESOURCES)),
   /** Set for the call of a model. Such a step has no nested calls, and is never free. */
   provider: LABEL
@@ -141,5 +139,5 @@ export type Limit = Readonly<f.Infer<typeof LIMIT>>
 
 export type LimitChange = { readonly kind: 'limit'; readonly limit: Limit }
 
-/** Ends the holds that the selector covers. Only version 4 has it. */
+/** Ends the holds that the selector covers. */
 export type HoldChange = { readonly kind: 'lift'; readonly selector: HoldSelector }

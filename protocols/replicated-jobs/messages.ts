@@ -68,9 +68,8 @@ export interface Submission extends Value {
   readonly extra: Extra | undefined
   /** Makes the job a turn of a gateway's task. The gateways read the note, and the worker does not get it. */
   readonly note?: Uint8Array | undefined
-  /** Set for a child. Only version 2 has it. */
+  /** Set for a child. */
   readonly parent?: Parent | undefined
-  /** Only version 3 has them. */
   readonly terms?: Terms | undefined
 }
 
@@ -183,7 +182,7 @@ export const SETBACKS = {
   isTurn: f.unchecked<boolean | undefined>(),
   /** For a success: the positions of the stored steps that its handler did not reach. */
   unreached: f.optional(f.list(f.count, MAX_UNREACHED)),
-  /** For `requeued` in version 3: the job starts no earlier than this time. */
+  /** For `requeued`: the job starts no earlier than this time. */
   dueAt: optionalCount,
   wakes: f.optional<Wakes>(f.tuple(f.count, f.count)),
   /** For a `delayed` that parks the job. */
@@ -233,16 +232,15 @@ export const UPDATE_KINDS = [
   'failed',
   'cancelled',
   'requeued',
-  // Only version 2 has the following. `cleared` discards the steps of a finished job, and `purged` deletes the job.
+  // `cleared` discards the steps of a finished job, and `purged` deletes the job.
   'step',
   'cleared',
   'purged',
-  // Only version 3 has the following. `woken` queues a parked job.
   'notified',
   'spent',
   'budgeted',
+  // `woken` queues a parked job.
   'woken',
-  // Only version 4 has the following.
   'counted'
 ] as const
 
@@ -251,9 +249,8 @@ export type UpdateKind = (typeof UPDATE_KINDS)[number]
 /** A change to the job with this agent, id and sequence number. The value is a result, a step or a part of progress. */
 interface UpdateBase extends Value {
   readonly agent: string
+  /** The job's id, or its alias. */
   readonly id: string
-  /** The id is an alias. 0.2.0 would not find the job, so such an update has a tag that it refuses. */
-  readonly isAlias?: boolean | undefined
   readonly sequence: number
   readonly attempt: number
   /** `''` if there has been none. */
@@ -303,17 +300,14 @@ export interface CommandLimits {
   readonly finishedBytes: number
   /** The lifetime of a job without a `ttl`. */
   readonly ttl: number
-  /** The progress of all unfinished jobs. Commands have it from version 2 on. */
-  readonly progressBytes?: number | undefined
-  /** Set from version 3 on. */
-  readonly version?: number | undefined
-  /** The leader has access rules, so `onKey` applies only to the jobs of one owner. Only version 3 has it. */
-  readonly hasRules?: boolean | undefined
+  /** The progress of all unfinished jobs. */
+  readonly progressBytes: number
+  /** The leader has access rules, so `onKey` applies only to the jobs of one owner. */
+  readonly hasRules: boolean
 }
 
-export function versionOf({ version, progressBytes }: CommandLimits): number {
-  return version ?? (progressBytes === undefined ? 1 : 2)
-}
+/** The limits that a node's options set. The leader derives the others. */
+export type ConfiguredLimits = Omit<CommandLimits, 'progressBytes' | 'hasRules'>
 
 /** What the leader knew about a submitter. `zone` holds its node's zone and role; see `joinOrigin`. */
 export interface Submitter {
@@ -371,7 +365,7 @@ export interface Pause {
   readonly since: number
 }
 
-/** An empty `owner` lifts the pause. Only version 2 has it. */
+/** An empty `owner` lifts the pause. */
 export type PauseChange = Omit<Pause, 'since'> & { readonly kind: 'pause' }
 
 export interface SubmittedJob extends Submitter {
@@ -400,6 +394,8 @@ export type Section =
 
 /** A decoded command. Stored jobs and updates are addressed by the command's log index and their index in `items`. */
 export interface Command {
+  /** Selects the rules by which it is applied. It is below `COMMAND_VERSION` only in a log of 0.2.0 to 0.5.0. */
+  readonly version: number
   /** The leader's wall clock in ms. */
   readonly time: number
   readonly limits: CommandLimits
@@ -468,11 +464,10 @@ export interface ReportedSteps {
   readonly unsaved: readonly Uint8Array[]
   /** The run has only waited for a while. */
   readonly isWaiting: boolean
-  /** Only version 3 has it. */
   readonly awaited?: AwaitedEvents | undefined
   /** For a run under a concurrency limit that has given up its place: whether it wants one again. */
   readonly place?: 'released' | 'wanted' | undefined
-  /** The report has the `step` and `repeated` of each part. Only version 3 has them. */
+  /** The report has the `step` and `repeated` of each part. */
   readonly labelsParts?: boolean | undefined
 }
 
@@ -576,7 +571,7 @@ export function isUndoStep({ kind, retried }: StepDetails): boolean {
   return kind === 'value' && retried.length > 0
 }
 
-/** Only version 3 has `details`, and only a step that needs them. The `key` of a `race` is that of its outer step. */
+/** Only a step that needs `details` has them. The `key` of a `race` is that of its outer step. */
 export type StoredStep = Readonly<b.Infer<typeof STEP>> & { readonly details?: StepDetails | undefined }
 
 /** The latest outcome of a step. */
@@ -628,20 +623,16 @@ export interface StepsReply {
   readonly bytes: number
   /** There is no room for another step, so the worker need not pay for one. */
   readonly isFull: boolean
-  /** The next steps, encoded. One that is lost, or that the worker's version lacks, is empty. */
+  /** The next steps, encoded. One that is lost is empty. */
   readonly steps: readonly Uint8Array[]
-  /** Every run of the job is over, except one that undoes it. 0.4.0 leaves it out. */
-  readonly isUndoing?: boolean | undefined
-  /** The version of the group. 0.3.0 leaves it out. */
-  readonly version?: number | undefined
-  /** 0.3.0 leaves it out. It has no `unread`. */
-  readonly inbox?: InboxReply | undefined
+  /** Every run of the job is over, except one that undoes it. */
+  readonly isUndoing: boolean
+  /** It has no `unread`. */
+  readonly inbox: InboxReply
   /** A budget or a quota may hold a step without an estimate, so each step must ask for permission. */
-  readonly hasBudget?: boolean | undefined
-  /** The group can have version 4, so the run may guess estimates, and sends its usage as `corrections`. */
-  readonly takesCorrections?: boolean | undefined
+  readonly hasBudget: boolean
   /** A concurrency limit applies to the job. */
-  readonly isLimited?: boolean | undefined
+  readonly isLimited: boolean
 }
 
 /** A job's notifications are numbered from 1 in the order of the log. `time` is that of their command. */
@@ -688,10 +679,8 @@ const REPORT_HEADER = {
   ephemeral: f.flag,
   /** The runs during which the worker's event loop was blocked. */
   blocked: f.optional(f.list<BlockedRun>(f.tuple(f.count, f.count, f.count), MAX_ITEMS)),
-  /** The position of one run of each agent that uses local state. Workers of earlier releases leave it out. */
-  stateful: f.optional(f.list(f.count, MAX_ITEMS)),
-  /** The worker knows `Verdict.recall`. 0.2.0 takes it for `drop`. */
-  recalls: optionalFlag,
+  /** The position of one run of each agent that uses local state. */
+  stateful: f.list(f.count, MAX_ITEMS),
   /** The positions of the runs that undo their job. */
   undoes: f.optional(f.list(f.count, MAX_ITEMS)),
   /** The report has large values. Its serial counts apart from those of the small reports, which may overtake it. */
@@ -722,12 +711,6 @@ export interface ReportReply {
   readonly epoch: number
   readonly serial: number
   readonly verdicts?: Uint8Array | undefined
-  /** The leader accepts a large report beside the small ones. 0.4.0 does not. */
-  readonly takesLarge?: boolean | undefined
-  /** The leader accepts more than `MAX_AWAITED` names in a list. 0.4.0 does not. */
-  readonly takesAllNames?: boolean | undefined
-  /** The leader has recorded the report's `portables`. 0.2.0 ignores them. */
-  readonly portables?: boolean | undefined
   /** For the runs that await notifications: how many their jobs have. */
   readonly notified?: readonly (readonly [position: number, count: number])[] | undefined
   /** For the waiting runs that have or need a place under a concurrency limit: whether they may go on. */
@@ -754,7 +737,7 @@ export interface MovedRun extends Pick<RunReport, 'time' | 'attempt'> {
   readonly wakes?: Wakes | undefined
   readonly redoneAt?: number | undefined
   readonly retryAt?: number | undefined
-  /** The latest parts of the attempt, oldest first. Undefined if the job has no steps, and from 0.3.0. */
+  /** The latest parts of the attempt, oldest first. Undefined if the job has no steps. */
   readonly parts?: readonly Part[] | undefined
 }
 
@@ -771,7 +754,7 @@ export type ExistingJob = readonly [state: WireState, finishedAt: number, hasOth
 /** For each batch, the `Admission` of each of its jobs, or why it was refused as a whole. */
 export type Admissions = Uint8Array | RemoteErrorShape
 
-/** Earlier releases neither send nor read the last element, which has an entry for each duplicate. */
+/** The last element has an entry for each job that is a duplicate or was skipped. */
 export type SubmitReply = readonly [...Admissions[], existing: readonly ExistingJob[]]
 
 interface JobAddress {
@@ -801,7 +784,7 @@ export type Actor = Omit<AnyCall, 'op'> & Readonly<f.MapShape<typeof CALLERS>>
 /** The row is only a hint, because it may have been reused, or be that of another replica. */
 export type Position = readonly [row: number, sequence: number]
 
-/** The states that each action of a `scan` applies to. Without a `state`, `retry` applies only to failed jobs. */
+/** The states that a `list`, or each action of a `scan`, applies to. Without a `state`, `retry` applies only to failed jobs. */
 export const SCAN_STATES: Readonly<Record<Scan['action'], readonly WireState[]>> = {
   list: JOB_STATES,
   failures: ['failed'],
@@ -819,7 +802,6 @@ const FILTER = {
   state,
   errorCode: optionalText,
   idPrefix: optionalText,
-  /** These two are only in a `select`. */
   waitingFor: optionalText,
   tenant: optionalText,
   /** An agent and an id. */
@@ -832,7 +814,7 @@ export type WireFilter = Readonly<f.MapShape<typeof FILTER>>
 
 const SCAN = {
   ...FILTER,
-  action: f.oneOf(['list', 'failures', 'retry', 'cancel', 'purge']),
+  action: f.oneOf(['failures', 'retry', 'cancel', 'purge']),
   /** The page starts after `before`, and ends with the sequence number `through` at the latest. */
   before,
   through: optionalCount,
@@ -843,7 +825,7 @@ const SCAN = {
 }
 
 /** One page of the jobs that match a filter. `retry` goes from old jobs to new ones, and the others the other way. */
-export type Scan = Readonly<f.MapShape<typeof SCAN>>
+export type Scan = Readonly<Omit<f.MapShape<typeof SCAN>, 'action'> & { action: CallOf<'scan'>['action'] | 'list' }>
 
 /** The answer to a page of `retry`, `cancel` or `purge`. Later pages repeat its `index`. */
 export interface BulkReply extends Pick<ListReply, 'before'> {
@@ -855,15 +837,13 @@ const ADDRESS = { ...ACTOR, agent: TEXT, id: TEXT }
 
 export const OPERATIONS = {
   submit: {},
-  /** A `submit` with `terms`, which an older leader would take for malformed. */
-  enqueue: {},
   report: REPORT_HEADER,
   resync: { epoch: f.count },
   pages: PAGES,
-  /** `outcomes` adds the values and errors to the `steps`. `unread` adds the unread notifications. 0.4.0 ignores it. */
-  get: { ...ADDRESS, data: f.flag, steps: optionalFlag, outcomes: optionalFlag, unread: optionalFlag },
-  /** A worker loads the steps of its run, from this position on. It reads those of this `version`, by default 2. */
-  steps: { ...ADDRESS, attempt: f.count, from: f.count, version: optionalCount },
+  /** `steps` adds the job's steps and its unread notifications. */
+  get: { ...ADDRESS, data: f.flag, steps: optionalFlag },
+  /** A worker loads the steps of its run, from this position on. */
+  steps: { ...ADDRESS, attempt: f.count, from: f.count },
   /** A worker reads the unread notifications of its run that follow the number `after`. */
   inbox: { ...ADDRESS, attempt: f.count, after: f.count },
   /** The body is the data, as a `value`. `key` is the notification's id, and `nonce` identifies the call. */
@@ -889,15 +869,18 @@ export const OPERATIONS = {
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
   takeover: { ...ADDRESS, key: TEXT, from: optionalText },
   cancel: ADDRESS,
-  /** A `retry` that discards the job's steps. */
-  restart: ADDRESS,
-  /** A `retry` that first sets these amounts of the job's budget. */
-  extend: { ...ADDRESS, budget: AMOUNTS, discardSteps: f.flag },
   /**
    * With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing.
-   * `hasOtherData` says that the job's parent now submits it with other data.
+   * `hasOtherData` says that the job's parent now submits it with other data. `budget` first sets these amounts of the
+   * job's budget.
    */
-  retry: { ...ADDRESS, finishedAt: optionalCount, hasOtherData: optionalFlag },
+  retry: {
+    ...ADDRESS,
+    finishedAt: optionalCount,
+    hasOtherData: optionalFlag,
+    discardSteps: optionalFlag,
+    budget: f.optional(AMOUNTS)
+  },
   /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
   poll: {
     ...ADDRESS,
@@ -915,17 +898,14 @@ export const OPERATIONS = {
   /** Like `wait`, but the reply has the new parts. `noAdmin` applies to the jobs without a `caller`. */
   follow: ACTOR,
   /** `turnsOf` lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
-  list: { ...ACTOR, agent: optionalText, state, before, turnsOf: optionalText },
+  list: { ...ACTOR, ...FILTER, before, turnsOf: optionalText },
   scan: { ...ACTOR, ...SCAN },
-  /** A `scan` with `waitingFor` or `tenant`, which an older leader would ignore. */
-  select: { ...ACTOR, ...SCAN },
   counts: ACTOR,
   /** The body is the schedule's job. */
   schedule: { ...CALLERS, name: TEXT, cron: TEXT, timezone: TEXT, overlap: f.oneOf(OVERLAPS) },
   unschedule: { ...ACTOR, name: TEXT },
-  /** Lists the schedules whose names follow `after`. `definitions` adds their data. */
-  schedules: { ...ACTOR, after: optionalText },
-  definitions: { ...ACTOR, after: optionalText },
+  /** Lists the schedules whose names follow `after`. `data` adds their data. */
+  schedules: { ...ACTOR, after: optionalText, data: optionalFlag },
   /** Submits a schedule's job. Its id is made from `nonce`, so a repeated call finds it. */
   run: { ...ACTOR, name: TEXT, nonce: f.count },
   pause: { ...CALLERS, agent: f.text(MAX_ID_BYTES), type: f.optional(f.text(MAX_ID_BYTES)), paused: f.flag },
@@ -990,7 +970,7 @@ export interface PollReply {
   readonly parts: readonly (Part & { readonly sequence: number; readonly attempt: number })[]
   /** The sequence number of the job's latest part. */
   readonly last: number
-  /** How many of the job's oldest parts were dropped. Earlier releases leave it out. */
+  /** How many of the job's oldest parts were dropped, if it has had any. */
   readonly dropped?: number | undefined
 }
 

@@ -1,4 +1,4 @@
-/** Stores a submitter's zone and role in one text field, which nodes that know no roles can keep and replicate. */
+/** Stores a submitter's zone and role in one text field. */
 
 export interface Origin {
   readonly zone?: string | undefined

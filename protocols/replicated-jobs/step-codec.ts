@@ -1,7 +1,6 @@
 /** Encodes and decodes one step. It has the same bytes in a report, in the log and in the reply to `steps`. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
-import { EMPTY } from '../paged-groups/fields.ts'
 import { STEP, STEP_DETAILS, type StoredStep } from './messages.ts'
 import { EncodedParts } from './step-parts.ts'
 
@@ -24,13 +23,4 @@ export function decodeStep(bytes: Uint8Array): StoredStep {
   const details = STEP_DETAILS.read(input)
   input.end()
   return { ...step, details }
-}
-
-/**
- * The step as a worker of version 2 reads it. Anything but a value is empty, like a lost step, so its call runs again.
- */
-export function withoutDetails(bytes: Uint8Array): Uint8Array {
-  const { details, ...step } = decodeStep(bytes)
-  if (details === undefined) return bytes
-  return details.kind === 'value' ? encodeStep(step) : EMPTY
 }

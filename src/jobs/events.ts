@@ -37,7 +37,7 @@ export type JobEvent =
   /** Raised on the worker when a replay goes on without the stored call `step`, which it has waited for. */
   | { kind: 'job-replay-stalled'; agent: string; id: string; step: string }
   /** Raised on the worker, once for each handler and reason, when parking may not suit the handler's code. */
-  | { kind: 'job-parking-unsafe'; agent: string; id: string; reason: 'long-timer' | 'foreign-promises' | 'old-leader' }
+  | { kind: 'job-parking-unsafe'; agent: string; id: string; reason: 'long-timer' | 'foreign-promises' }
   /** Raised on the leader when a job has succeeded without reaching these stored steps. It names up to 20. */
   | { kind: 'job-steps-unreached'; agent: string; id: string; steps: string[] }
   /** Raised on the leader when a job has ended in this `state` without taking `count` of its notifications. */

@@ -41,22 +41,6 @@ export function childOf(error: unknown): JobName | undefined {
   return error instanceof RemoteError ? error.child : undefined
 }
 
-export const STEP_CALLS = 'A job that calls ctx.step() or ctx.child()'
-
-export const TERMS_CALL = 'A job with "tenant", "budget" or "onKey"'
-
-export function olderVoter(what: string, release = '0.3.0'): string {
-  return `${what} needs phoenix-mesh ${release} or later on every voter. Upgrade the remaining voters, or remove them.`
-}
-
-/** Rethrows the error of a call. A leader of 0.2.0 says only that it does not know the operation. */
-export function needsNewLeader(what: string, release?: string): (error: MeshError) => never {
-  return (error) => {
-    const isUnknown = error.code === 'ERR_UNSUPPORTED' && error.message.includes('a later release on the leader')
-    throw isUnknown ? new MeshError('ERR_UNSUPPORTED', olderVoter(what, release)) : error
-  }
-}
-
 export function noSchedule(name: string): MeshError {
   return new MeshError('ERR_NO_JOB', `There is no schedule ${JSON.stringify(name)}. See the list of schedules.`)
 }

@@ -151,7 +151,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
   })
 
   it('ignores outcomes from a peer that may not host the agent', async () => {
-    const header = { op: 'report', complete: false, ephemeral: true } as const
+    const header = { op: 'report', complete: false, ephemeral: true, stateful: [] } as const
     const { epoch } = (await call({ ...header, epoch: 0, serial: 1 }, encodeRuns([]))) as ReportReply
     const outcome = { ok: true, result: NO_VALUE, error: undefined } as const
     const runs = ['a', 'unknown'].map(

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { decodePiece, decodeReply, encodeCall, encodePiece, encodeReply } from '../../protocols/paged-groups/codec.ts'
 import { FRAME_BYTES, Kind } from '../../protocols/paged-groups/constants.ts'
 import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
-import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../protocols/replicated-jobs/constants.ts'
+import { COMMAND_VERSION, MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
 import type { Clock } from '../../src/base/ports.ts'
 import { CallChannel, type ServeCall } from '../../src/consensus/paged/call-channel.ts'
@@ -187,13 +187,23 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
 
   it('bounds the progress of all jobs together', () => {
     const table = new JobTable()
-    const limits = { backlog: 9, backlogBytes: MIB, retention: 9, finishedBytes: MIB, ttl: 9 }
+    const limits = {
+      backlog: 9,
+      backlogBytes: MIB,
+      retention: 9,
+      finishedBytes: MIB,
+      ttl: 9,
+      progressBytes: MAX_PROGRESS_BYTES
+    }
     const attributes = { source: 's', type: 't', routing: { target: 'worker' } }
     const part = { code: 1, data: new Uint8Array(MIB) }
     for (let sequence = 1; sequence <= 5; sequence++) {
       const id = String(sequence)
       const job = { id, time: 0, delay: 0, at: 0, ttl: undefined, key: undefined, extra: undefined, ...NO_VALUE }
-      table.apply({ time: 0, limits, items: [{ kind: 'job', owner: 'o', zone: '', attributes, job }] }, sequence)
+      table.apply(
+        { version: COMMAND_VERSION, time: 0, limits, items: [{ kind: 'job', owner: 'o', zone: '', attributes, job }] },
+        sequence
+      )
     }
     for (let sequence = 1; sequence <= 5; sequence++) {
       const update = {
@@ -205,7 +215,12 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
         worker: 'w'
       } as const
       table.apply(
-        { time: 0, limits, items: Array.from({ length: 60 }, (_, position) => ({ ...update, position, ...part })) },
+        {
+          version: COMMAND_VERSION,
+          time: 0,
+          limits,
+          items: Array.from({ length: 60 }, (_, position) => ({ ...update, position, ...part }))
+        },
         5 + sequence
       )
     }

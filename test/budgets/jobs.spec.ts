@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
-import { MeshError } from '../../protocols/errors.ts'
 import { updateOf } from '../../protocols/replicated-jobs/command-codec.ts'
-import { Admission, MAX_FLOWS, MAX_PROGRESS_BYTES, POLL_MS } from '../../protocols/replicated-jobs/constants.ts'
+import {
+  Admission,
+  COMMAND_VERSION,
+  MAX_FLOWS,
+  MAX_PROGRESS_BYTES,
+  POLL_MS
+} from '../../protocols/replicated-jobs/constants.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { NONE } from '../../src/jobs/core/rows.ts'
@@ -25,7 +30,9 @@ function tableWith(limits = {}) {
   let table = new JobTable()
   let index = 0
   const value = (bytes: number) => ({ code: 1, data: new Uint8Array(bytes) })
-  const apply = (items) => [...table.apply({ time: ++index, limits: { ...ROOMY, ...limits }, items }, index)]
+  const apply = (items) => [
+    ...table.apply({ version: COMMAND_VERSION, time: ++index, limits: { ...ROOMY, ...limits }, items }, index)
+  ]
   const update = (agent, id, kind, bytes = 0, amount = 0) => {
     const sequence = table.rows.sequence[table.find(agent, id)]
     return updateOf({ kind, agent, id, sequence, attempt: 1, worker: 'w', amount, ...value(bytes) })
@@ -238,33 +245,27 @@ describe('the budgets of replicated jobs', () => {
     assert.ok(parts.every(({ sequence, progress }) => sequence === progress.number))
   })
 
-  for (const isReleased of [false, true]) {
-    it(`wake each of many waiters with its own result, ${isReleased ? 'also without' : 'sharing'} the call "wait"`, async () => {
-      await using kit = await jobsMesh()
-      const { mesh, front, jobs } = kit
-      const { serve } = Leadership.prototype
-      const served = mock.method(Leadership.prototype, 'serve', function (peer, call, ...rest) {
-        if (isReleased && call.op === 'wait') throw new MeshError('ERR_UNSUPPORTED', 'This call needs a later release.')
-        return serve.call(this, peer, call, ...rest)
-      })
-      using _ = { [Symbol.dispose]: () => served.mock.restore() }
-      const ids = Array.from({ length: 600 }, (_, i) => `${i}`)
-      await Promise.all(ids.map((id) => front.send('reports', id, { ...REPLICATED, id })))
-      const results = Promise.all(ids.slice(1).map((id) => jobs.result('reports', id)))
-      const cancelled = assert.rejects(jobs.result('reports', '0'), { code: 'ERR_ABORTED' })
-      await assert.rejects(jobs.result('reports', '1', { timeout: 1.5 * POLL_MS }), { code: 'ERR_TIMEOUT' })
-      served.mock.resetCalls()
-      await mesh.advance(POLL_MS)
-      const start = mesh.now
-      await jobs.cancel('reports', '0')
-      await cancelled
-      assert.ok(mesh.now - start < 200, `${mesh.now - start} ms`)
-      assert.ok(isReleased || served.mock.callCount() < 12, `${served.mock.callCount()} calls`)
-      await mesh.crash(await kit.leader())
-      await mesh.nodes[4]!.agent('reports', { handle: { work: [({ data }) => data, { concurrency: 100 }] } })
-      assert.deepEqual(await results, ids.slice(1))
-    })
-  }
+  it('wake each of many waiters with its own result, sharing the call "wait"', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    const served = mock.method(Leadership.prototype, 'serve')
+    using _ = { [Symbol.dispose]: () => served.mock.restore() }
+    const ids = Array.from({ length: 600 }, (_, i) => `${i}`)
+    await Promise.all(ids.map((id) => front.send('reports', id, { ...REPLICATED, id })))
+    const results = Promise.all(ids.slice(1).map((id) => jobs.result('reports', id)))
+    const cancelled = assert.rejects(jobs.result('reports', '0'), { code: 'ERR_ABORTED' })
+    await assert.rejects(jobs.result('reports', '1', { timeout: 1.5 * POLL_MS }), { code: 'ERR_TIMEOUT' })
+    served.mock.resetCalls()
+    await mesh.advance(POLL_MS)
+    const start = mesh.now
+    await jobs.cancel('reports', '0')
+    await cancelled
+    assert.ok(mesh.now - start < 200, `${mesh.now - start} ms`)
+    assert.ok(served.mock.callCount() < 12, `${served.mock.callCount()} calls`)
+    await mesh.crash(await kit.leader())
+    await mesh.nodes[4]!.agent('reports', { handle: { work: [({ data }) => data, { concurrency: 100 }] } })
+    assert.deepEqual(await results, ids.slice(1))
+  })
 })
 
 describe('the budget for steps [slow]', () => {

@@ -13,13 +13,12 @@ async function busyLeader() {
   let proposed = -1
   const proposer = new JobProposer(
     LIMITS,
-    { table, version: 1 } as never,
+    { table } as never,
     {
       clock: { ...time.clock, now: () => 0, endOfIteration: queueMicrotask },
       replica: { propose: async () => ({ index: ++proposed, outcome: { value: new Uint8Array() } }) },
       disks: { kept: () => undefined, room: () => Infinity },
-      entryBytes: 1e6,
-      version: () => 1
+      entryBytes: 1e6
     } as never
   )
   const commits = async (ms = 0): Promise<number> => {

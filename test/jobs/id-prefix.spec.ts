@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { formatId } from '../../protocols/envelope/message/id.ts'
 import { encodeChecksums } from '../../protocols/paged-groups/checksums.ts'
+import { COMMAND_VERSION } from '../../protocols/replicated-jobs/constants.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import { PageStore } from '../../src/consensus/paged/page-store.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
@@ -90,7 +91,7 @@ describe('the prefix index of job ids', () => {
   })
 
   it('is taken from a snapshot only if it is readable and belongs to that table', () => {
-    const table = Object.assign(new JobTable(), { sequence: 1 })
+    const table = Object.assign(new JobTable(), { version: COMMAND_VERSION, sequence: 1 })
     const isUsed = (...fragments: Uint8Array[]): boolean =>
       prefixesIn(decodeTable(encodeTable({ table, fragments })).fragments, table.sequence)?.search('b')(1) === false
     const [checksums, index] = [encodeChecksums(new Map()), indexOf(['a']).encode()]

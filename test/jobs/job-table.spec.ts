@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { decodeCommand, encodeCommand, updateOf } from '../../protocols/replicated-jobs/command-codec.ts'
-import { Admission, MAX_UNREAD, NEVER, UpdateResult } from '../../protocols/replicated-jobs/constants.ts'
+import {
+  Admission,
+  COMMAND_VERSION,
+  MAX_UNREAD,
+  NEVER,
+  UpdateResult
+} from '../../protocols/replicated-jobs/constants.ts'
 import { type Amounts, type Limit, ON_KEY } from '../../protocols/replicated-jobs/limits.ts'
 import { type Command, type Parent, type SubmittedJob, UPDATE_KINDS } from '../../protocols/replicated-jobs/messages.ts'
 import { fingerprint, keyFingerprint } from '../../src/jobs/core/id-index.ts'
@@ -10,7 +16,16 @@ import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { NONE, Status } from '../../src/jobs/core/rows.ts'
 import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
 
-const limits = { backlog: 12, backlogBytes: 2 ** 20, retention: 400, finishedBytes: 6_000, ttl: 1_000 }
+const limits = {
+  backlog: 12,
+  backlogBytes: 2 ** 20,
+  retention: 400,
+  finishedBytes: 6_000,
+  ttl: 1_000,
+  progressBytes: 2_000,
+  hasRules: false
+}
+const version = COMMAND_VERSION
 const attributesOf = (target: string) => ['a', 'b'].map((type) => ({ source: 's', type, routing: { target } }))
 const attributes = { worker: attributesOf('worker'), other: attributesOf('other') }
 const IDS = Array.from({ length: 16 }, (_, i) => String(i))
@@ -35,7 +50,7 @@ function update(
   return updateOf({ kind, agent: agentOf(id), id, sequence, attempt: 1, worker: 'w', amount, setbacks, ...value })
 }
 
-/** Changes that only version 3 has. They pick their job among the unfinished ones. */
+/** Changes that versions below 3 lack. They pick their job among the unfinished ones. */
 const waitChange = fc.record({
   job: fc.nat(2),
   action: fc.constantFrom('notify', 'notify', 'take', 'park', 'book', 'fail', 'cancel', 'undo', 'end'),
@@ -141,9 +156,8 @@ function sendWithTerms(table: JobTable, change: ValueOf<typeof sendChange>): Sub
   return { ...plain, owner, job: { ...plain.job, terms: { tenant, budget, onKey, maxDelay } } }
 }
 
-function usageUpdate(table: JobTable, time: number, change: ValueOf<typeof usageChange>) {
+function usageUpdate(table: JobTable, time: number, change: ValueOf<typeof usageChange>, isLatest: boolean) {
   const { job, step, nonce, uses, used, holdMs } = change
-  const isLatest = table.version > 3
   const action = !isLatest && ['count', 'lift'].includes(change.action) ? 'store' : change.action
   if (action === 'lift') return { kind: 'lift', selector: { agent: 'worker', tenant: 'acme' } } as const
   const isForFinished = ['requeued', 'cleared', 'purged'].includes(action)
@@ -361,7 +375,7 @@ describe('JobTable', () => {
     const commandChanges = fc.tuple(fc.array(step, { maxLength: 4 }), fc.array(waitChange, { maxLength: 3 }))
     const commands = fc.array(commandChanges, { minLength: 40, maxLength: 80 })
     const restoredWith = new Set<string>()
-    const property = fc.property(commands, fc.nat(90), fc.nat(40), (steps, upgradeAt, commandsOfVersion2) => {
+    const property = fc.property(commands, fc.nat(40), fc.nat(15), (steps, upgradeAt, commandsOfVersion2) => {
       const table = new JobTable()
       let restored = new JobTable()
       for (const [i, [changes, waitChanges]] of steps.entries()) {
@@ -379,14 +393,14 @@ describe('JobTable', () => {
               : submission(one.id, one.type, one.key, one.delay, one.parent ? parentIn(table, one.parent) : undefined)
           )
         if (hasWaits) items.push(...waitChanges.map((one) => waitUpdate(table, 20 * i, one)))
-        const upgraded = { ...limits, progressBytes: 2_000, ...(hasWaits && { version: 3 }) }
-        const command = { time: 20 * i, limits: i < upgradeAt ? limits : upgraded, items }
+        const own = i < upgradeAt ? 1 : !hasWaits ? 2 : i < upgradeAt + commandsOfVersion2 + 3 ? 3 : version
+        const command = { version: own, time: 20 * i, limits, items }
         const before = rowsOf(table).filter((row) => !table.isFinished(row) && !table.family.parents.has(row)).length
         const results = table.apply(command, i + 1)
         assert.deepEqual(restored.apply(command, i + 1), results)
         assert.ok(table.backlog >= before - items.length, 'an unfinished job was dropped')
         checkInvariants(table)
-        if (i % 7 !== 0) continue
+        if (i % 7 !== 0 || !table.isCurrent) continue
         restored = decodeTable(snapshotOf(restored)).table
         assert.deepEqual(waitsOf(restored), waitsOf(table))
         for (const [name, byJob] of Object.entries(waitsOf(restored))) if (byJob.size > 0) restoredWith.add(name)
@@ -416,14 +430,14 @@ describe('JobTable', () => {
       maxLength: 150
     })
     const seen = new Set<string>()
-    const property = fc.property(changes, fc.boolean(), fc.nat(200), (steps, hasRules, upgradeAt) => {
+    const property = fc.property(changes, fc.boolean(), fc.nat(100), (steps, hasRules, upgradeAt) => {
       const table = new JobTable()
       let restored = new JobTable()
-      const own = { ...limits, finishedBytes: 3_000, progressBytes: 2_000, version: 3, hasRules }
+      const own = { ...limits, finishedBytes: 3_000, hasRules }
       const calls: number[] = []
       // The first sweep of idle windows is due after a minute.
       let time = 0
-      for (const one of [table, restored]) one.apply({ time, limits: own, items: [limitSection(CALLS)] }, 1)
+      for (const one of [table, restored]) one.apply({ version: 3, time, limits: own, items: [limitSection(CALLS)] }, 1)
       for (const [i, [one, pause]] of steps.entries()) {
         time += i === 80 ? 60_000 : pause
         const item: Command['items'][number] =
@@ -432,7 +446,7 @@ describe('JobTable', () => {
             : 'settings' in one
               ? limitSection({ ...one, type: one.agent && one.type })
               : 'uses' in one
-                ? usageUpdate(table, time, one)
+                ? usageUpdate(table, time, one, i >= upgradeAt)
                 : waitUpdate(table, time, one)
         const checkOnKey = item.kind === 'job' ? expectOnKey(table, item, hasRules) : undefined
         const estimate = item.kind === 'spent' ? item.facts?.estimate : undefined
@@ -440,7 +454,7 @@ describe('JobTable', () => {
         const isRepeat = estimate !== undefined && table.usage.isGranted(row, estimate)
         // A leader clears a job only in the command that retries it.
         const items: Command['items'] = item.kind === 'cleared' ? [item, { ...item, kind: 'requeued', ttl: 0 }] : [item]
-        const command = { time, limits: i < upgradeAt ? own : { ...own, version: 4 }, items }
+        const command = { version: i < upgradeAt ? 3 : version, time, limits: own, items }
         const results = table.apply(command, i + 2)
         assert.deepEqual(restored.apply(command, i + 2), results)
         if (checkOnKey?.(results[0]!)) seen.add((item as SubmittedJob).job.terms!.onKey!)
@@ -451,7 +465,7 @@ describe('JobTable', () => {
           if (!table.undoing.has(row)) checkBudgets(table, row, estimate.uses)
         }
         checkInvariants(table)
-        if (i % 5 !== 0) continue
+        if (i % 5 !== 0 || !table.isCurrent) continue
         restored = decodeTable(snapshotOf(restored)).table
         for (const stateOf of [limitsOf, waitsOf, columnsOf]) assert.deepEqual(stateOf(restored), stateOf(table))
         for (const [name, state] of Object.entries(limitsOf(restored))) if (state.size > 0) seen.add(name)
@@ -469,8 +483,9 @@ describe('JobTable', () => {
   it("gives a new job none of the usage of an evicted job's child", () => {
     const table = new JobTable()
     let page = 0
-    const own = { ...limits, finishedBytes: 1_500, progressBytes: 2_000, version: 3 }
-    const apply = (time: number, ...items: Command['items']) => table.apply({ time, limits: own, items }, ++page)
+    const own = { ...limits, finishedBytes: 1_500 }
+    const apply = (time: number, ...items: Command['items']) =>
+      table.apply({ version, time, limits: own, items }, ++page)
     apply(0, submission('1'))
     apply(0, submission('2', 0, undefined, 0, parentIn(table, '1')))
     apply(0, submission('4'))
@@ -487,9 +502,7 @@ describe('JobTable', () => {
   it('tells a repeated call from a duplicate, and takes no notification beyond its limit or after the job', () => {
     const table = new JobTable()
     let page = 0
-    const apply = (...items: Command['items']) => [
-      ...table.apply({ time: 0, limits: { ...limits, progressBytes: 2_000, version: 3 }, items }, ++page)
-    ]
+    const apply = (...items: Command['items']) => [...table.apply({ version, time: 0, limits, items }, ++page)]
     const notify = (key: string, nonce = 1) => update(table, '1', 'notified', 0, { notification: ['go', key, nonce] })
     const { applied, duplicate, full, ignored } = UpdateResult
     apply(submission('1'))
@@ -506,9 +519,10 @@ describe('JobTable', () => {
     const table = new JobTable()
     const roomy = { ...limits, backlog: 10 ** 6, backlogBytes: 2 ** 40, finishedBytes: 0 }
     const ids = Array.from({ length: 20_000 }, (_, i) => `order-${i}`)
-    table.apply({ time: 0, limits: roomy, items: ids.map((id) => submission(id)) }, 1)
+    table.apply({ version: 1, time: 0, limits: roomy, items: ids.map((id) => submission(id)) }, 1)
     const finished = ids.filter((_, i) => i % 3 !== 0)
-    table.apply({ time: 0, limits: roomy, items: finished.map((id) => update(table, id, 'succeeded')) }, 2)
+    table.apply({ version: 1, time: 0, limits: roomy, items: finished.map((id) => update(table, id, 'succeeded')) }, 2)
+    table.upgrade(version, 0)
     const snapshot = snapshotOf(table)
     for (const one of [table, decodeTable(snapshot).table]) {
       const found = ids.filter((id) => one.find('worker', id) !== NONE)
@@ -523,19 +537,23 @@ describe('JobTable', () => {
   it('lets successes evict each other, and not the failed jobs', () => {
     const table = new JobTable()
     for (let i = 0; i < 50; i++) {
-      table.apply({ time: i, limits, items: [submission(`${i}`)] }, 2 * i + 1)
-      table.apply({ time: i, limits, items: [update(table, `${i}`, i === 0 ? 'failed' : 'succeeded')] }, 2 * i + 2)
+      table.apply({ version, time: i, limits, items: [submission(`${i}`)] }, 2 * i + 1)
+      table.apply(
+        { version, time: i, limits, items: [update(table, `${i}`, i === 0 ? 'failed' : 'succeeded')] },
+        2 * i + 2
+      )
     }
     assert.deepEqual(
-      ['0', '1', '49'].map((id) => table.find('worker', id) !== NONE),
+      ['0', '1', '49'].map(
+        (id) => table.find('worker', id) !== NONE && !table.rows.hasOnlyId(table.find('worker', id))
+      ),
       [true, false, true]
     )
   })
 
   it('takes a repeated step only from the worker that stored the latest', () => {
     const table = new JobTable()
-    const upgraded = { ...limits, progressBytes: 2_000 }
-    table.apply({ time: 0, limits: upgraded, items: [submission('1')] }, 1)
+    table.apply({ version, time: 0, limits, items: [submission('1')] }, 1)
     const reports = [
       ['a', 0],
       ['a', 0],
@@ -545,7 +563,7 @@ describe('JobTable', () => {
       ['a', 1]
     ] as const
     const items = reports.map(([worker, position]) => ({ ...update(table, '1', 'step', position), worker }))
-    assert.deepEqual([...table.apply({ time: 0, limits: upgraded, items }, 2)], [1, 1, 0, 0, 1, 0])
+    assert.deepEqual([...table.apply({ version, time: 0, limits, items }, 2)], [1, 1, 0, 0, 1, 0])
     assert.deepEqual(table.steps.get(table.find('worker', '1'))!.items, [0, 4])
   })
 
@@ -553,7 +571,8 @@ describe('JobTable', () => {
     const table = new JobTable()
     const roomy = { ...limits, backlog: 1e6, backlogBytes: 1e9, finishedBytes: 1e9, retention: 1e9 }
     let index = 0
-    const apply = (time: number, items: Command['items']) => table.apply({ time, limits: roomy, items }, ++index)
+    const apply = (time: number, items: Command['items']) =>
+      table.apply({ version, time, limits: roomy, items }, ++index)
     const submit = (time: number, id: string, key = id) => apply(time, [submission(id, 0, key)])
     const end = (time: number, id: string) => apply(time, [update(table, id, 'cancelled')])
     const keys = ['old', 'recent', 'open', 'later']

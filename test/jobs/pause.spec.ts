@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { MAX_PAUSES, PauseResult } from '../../protocols/replicated-jobs/constants.ts'
+import { COMMAND_VERSION, MAX_PAUSES, PauseResult } from '../../protocols/replicated-jobs/constants.ts'
 import type { Node, NodeEvent, SendOptions } from '../../src/index.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
@@ -219,7 +219,7 @@ describe('pausing replicated jobs', () => {
     const limits = { backlog: 1, backlogBytes: 1, retention: 1, finishedBytes: 1, ttl: 1, progressBytes: 1 }
     let table = new JobTable()
     const set = (agent: string, type: string, owner: string): number | undefined =>
-      table.apply({ time: 7, limits, items: [{ kind: 'pause', agent, type, owner }] }, 1)[0]
+      table.apply({ version: COMMAND_VERSION, time: 7, limits, items: [{ kind: 'pause', agent, type, owner }] }, 1)[0]
     for (const i of range(MAX_PAUSES)) assert.equal(set('busy', `t${i}`, 'heavy'), PauseResult.changed)
     const before = table.pauses.values()
     table = decodeTable(encodeTable({ table, fragments: [] })).table

@@ -21,7 +21,7 @@ import {
   splitBatches
 } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand, updateOf } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
+import { COMMAND_VERSION, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import { type Amounts, type Guess, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
@@ -34,7 +34,7 @@ import {
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
-import { decodeStep, encodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep, encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { readOrFail } from '../../../src/consensus/paged/paged-state.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
 import { readLimits, writeLimits } from '../../../src/jobs/replica/limits-snapshot.ts'
@@ -43,6 +43,7 @@ import { PrefixIndex } from '../../../src/jobs/replica/prefix-index.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
 import { decodeScheduledJob, encodeScheduledJob } from '../../../src/jobs/schedules/scheduled-job.ts'
 import { Ticks } from '../../../src/jobs/schedules/ticks.ts'
+import stored from '../../../test/jobs/stored-versions.json' with { type: 'json' }
 import { type Target, target } from './target.ts'
 
 const value = { code: 2, data: pack({ n: 1 }) }
@@ -68,7 +69,15 @@ function encodeBatch({ attributes, jobs }: Batch): Uint8Array {
   return out.finish()
 }
 
-const limits = { backlog: 9, backlogBytes: 2 ** 20, retention: 9, finishedBytes: 2 ** 20, ttl: 9 }
+const limits = {
+  backlog: 9,
+  backlogBytes: 2 ** 20,
+  retention: 9,
+  finishedBytes: 2 ** 20,
+  ttl: 9,
+  progressBytes: 99,
+  hasRules: false
+}
 const address = { agent: 'worker', id: 'a', sequence: 1, attempt: 1, worker: 'w' }
 const timing = { cron: '0 2 * * *', timezone: 'UTC', overlap: 'skip' } as const
 const definition = { ...timing, owner: 'q', zone: 'eu', job: encodeBatch({ ...batch, jobs: [{ ...job, id: 's' }] }) }
@@ -93,6 +102,7 @@ const sections: Section[] = [
 function snapshotAfter(command: Uint8Array): Uint8Array {
   const table = new JobTable()
   table.apply(decodeCommand(command), 1)
+  if (!table.isCurrent) table.upgrade(COMMAND_VERSION, 1)
   return encodeTable({ table, fragments: [Uint8Array.of(1)] })
 }
 
@@ -180,7 +190,7 @@ const details: Partial<StepDetails>[] = [
 ]
 const detailed = details.map((each) => encodeStep({ ...decodeStep(step), details: { ...NO_DETAILS, ...each } }))
 const childError = { ...error, child: { agent: 'worker', id: 'a/b' } }
-const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
+const replaying = encodeCommand(1, limits, [
   sections[0]!,
   { kind: 'step', ...address, position: 0, facts: undefined, code: 1, data: detailed[1]! },
   { kind: 'progress', ...address, position: 0, facts: { step: 'plan', repeated: 1 }, ...value },
@@ -196,7 +206,7 @@ const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 },
 const awaited = { notifications: ['approve'], sleeps: ['nap'], until: NEVER }
 const undo = { outcome: 'cancelled', error, skipped: 1, failures: [{ step: 'plan (undo)', error }] } as const
 /** Job `a` takes one of two notifications and parks. Job `b` is being undone. */
-const waiting = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
+const waiting = encodeCommand(1, limits, [
   { kind: 'batch', owner: 'p', zone: '', batch: encodeBatch({ ...batch, jobs: [job, { ...job, id: 'b', key: 'l' }] }) },
   { kind: 'notified', ...address, facts: { notification: ['approve', 'click-1', 7] }, ...value },
   { kind: 'notified', ...address, facts: { notification: ['reject', 'click-2', 8] }, ...value },
@@ -237,7 +247,7 @@ const settings = { concurrency: 2, rate: 5, per: 1_000 }
 const estimate = { key: 'k', nonce: 7, uses }
 const ofChild = { ...address, id: 'a/b', sequence: 6, ...value }
 /** Job `a` has a budget and a step in flight. Its child has stored a step that holds a resource, and waited for a quota. */
-const limited = encodeCommand(1, { ...limits, progressBytes: 99, version: 3, hasRules: true }, [
+const limited = encodeCommand(1, { ...limits, hasRules: true }, [
   { kind: 'limit', limit: { ...selector, settings, owner: 'p' } },
   { kind: 'limit', limit: { ...selector, tenant: 'acme', settings: { weight: 0.5 }, owner: 'p' } },
   { kind: 'limit', limit: { resource: 'tokens', settings: { rate: 9.5, per: 60_000 }, owner: 'q' } },
@@ -260,7 +270,7 @@ const limited = encodeCommand(1, { ...limits, progressBytes: 99, version: 3, has
 const guessed = { key: 'm', nonce: 8, uses: [], guesses: [['usd', 0.5, 0.1]] as Guess[], provider: 'p m' }
 const report = { ...usage, key: 'm', grantedAt: 1, holdMs: 0, provider: 'p m', stem: 'ask', unestimated: uses }
 /** Job `a` has a guess in flight that has reported. The provider has refused the tenants of jobs `b` and `c`. */
-const corrected = encodeCommand(1, { ...limits, progressBytes: 99, version: 4 }, [
+const corrected = encodeCommand(1, limits, [
   { kind: 'batch', owner: 'p', zone: '', batch: withTerms },
   { kind: 'spent', ...address, facts: { estimate: guessed }, ...value },
   { kind: 'counted', ...address, facts: { usage: { ...report, state: 'running' }, serial: [7, 1] }, ...value },
@@ -271,7 +281,7 @@ const corrected = encodeCommand(1, { ...limits, progressBytes: 99, version: 4 },
   { kind: 'counted', ...address, attempt: 1, ...value },
   { kind: 'lift', selector: { agent: 'worker', tenant: 'gamma' } }
 ])
-const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
+const tenantless = encodeCommand(1, limits, [
   {
     kind: 'batch',
     owner: 'p',
@@ -282,11 +292,16 @@ const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }
 const commands = [command, evicting, family, replaying, waiting, limited, corrected]
 const advice = { transient: true, retryAfter: 1_500, steps: 2, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
+const header = { op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, stateful: [0] } as const
 
 export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch), withTerms] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
-  target({ name: 'job command', read: checkRestart, inputs: commands }),
+  target({
+    name: 'job command',
+    read: checkRestart,
+    inputs: [...commands, ...stored.map((one) => Buffer.from(one.command, 'base64'))]
+  }),
   target({
     name: 'job waits',
     read: decodeWaits,
@@ -310,7 +325,7 @@ export const jobs: readonly Target[] = [
   target({
     name: 'job snapshot',
     read: decodeTable,
-    inputs: commands.map(snapshotAfter),
+    inputs: [...commands.map(snapshotAfter), ...stored.map((one) => Buffer.from(one.snapshot, 'base64'))],
     codes: ['ERR_CORRUPT']
   }),
   target({
@@ -359,7 +374,6 @@ export const jobs: readonly Target[] = [
     ]
   }),
   target({ name: 'job step', read: decodeStep, write: encodeStep, inputs: [step, ...detailed] }),
-  target({ name: 'job step for version 2', read: withoutDetails, inputs: [step, ...detailed] }),
   target({
     name: 'job trace',
     read: (bytes) => decodeTrace(Buffer.from(bytes).toString()),
@@ -374,24 +388,24 @@ export const jobs: readonly Target[] = [
     name: 'job call',
     read: (bytes) => decodeCall(JOB_CALLS, bytes),
     inputs: [
-      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false }, Uint8Array.of(0)),
-      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, unreached: [[0, [1, 2]]] }),
-      encodeCall({ op: 'steps', agent: 'worker', id: 'a', attempt: 1, from: 0, version: 3 }),
-      encodeCall({ op: 'get', agent: 'worker', id: 'a', data: false, steps: true, outcomes: true }),
+      encodeCall(header, Uint8Array.of(0)),
+      encodeCall({ ...header, unreached: [[0, [1, 2]]] }),
+      encodeCall({ op: 'steps', agent: 'worker', id: 'a', attempt: 1, from: 0 }),
+      encodeCall({ op: 'get', agent: 'worker', id: 'a', data: false, steps: true }),
       encodeCall({ op: 'list', agent: 'worker', state: 'failed', before: [1, 2], caller: 'x' }),
       encodeCall({ op: 'scan', action: 'retry', parent: ['a', 'b'], idPrefix: 'x', since: 1, index: 2, dryRun: true }),
-      encodeCall({ op: 'select', action: 'cancel', waitingFor: 'approve' }),
+      encodeCall({ op: 'scan', action: 'cancel', waitingFor: 'approve' }),
       encodeCall({ op: 'notify', agent: 'worker', id: 'a', name: 'approve', key: 'click-1', nonce: 7 }, value.data),
       encodeCall({ op: 'wake', agent: 'worker', id: 'a', time: 1, attempt: 1 }),
       encodeCall({ op: 'discard', agent: 'worker', id: 'a', time: 1, attempt: 1, isEnded: true }),
       encodeCall({ op: 'settling', epoch: 1, keys: [2 ** 52] }),
-      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, settling: [['worker', 'a']] }),
+      encodeCall({ ...header, settling: [['worker', 'a']] }),
       encodeCall({ op: 'inbox', agent: 'worker', id: 'a', attempt: 1, after: 2 }),
       encodeCall({ op: 'notified', agent: 'worker', id: 'a', time: 1, count: 3 }),
-      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, undoes: [0] }),
+      encodeCall({ ...header, undoes: [0] }),
       encodeCall({ op: 'schedule', name: 's', ...timing }, definition.job),
-      encodeCall({ op: 'enqueue' }, withTerms),
-      encodeCall({ op: 'select', action: 'list', tenant: 'acme' }),
+      encodeCall({ op: 'submit' }, withTerms),
+      encodeCall({ op: 'list', tenant: 'acme' }),
       encodeCall({
         op: 'limit',
         ...selector,
@@ -404,13 +418,12 @@ export const jobs: readonly Target[] = [
       encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...guessed, stem: 'ask' }),
       encodeCall({ op: 'lift', agent: 'worker', resource: 'tokens' }),
       encodeCall({
-        op: 'report',
-        ...{ epoch: 1, serial: 2, complete: true, ephemeral: false },
+        ...header,
         corrections: { series: 7, first: 1, items: [{ agent: 'worker', id: 'a', sequence: 1, usage: report }] }
       }),
       encodeCall({ op: 'proceed', agent: 'worker', id: 'a', time: 1, key: 'k' }),
-      encodeCall({ op: 'extend', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
-      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: false, ephemeral: false, large: true, renewals: [0] }),
+      encodeCall({ op: 'retry', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
+      encodeCall({ ...header, complete: false, large: true, renewals: [0] }),
       encodeCall({ op: 'ping' }),
       encodeCall({ op: 'pair', ticket: 1 }),
       encodeCall({ op: 'pages', pages: [1, 2] })

@@ -24,8 +24,8 @@ export const httpWorkers: readonly Mutant[] = [
     ...TAKEOVER,
     name: 'a stopping gateway interrupts the jobs of its workers',
     file: 'src/jobs/worker/job-run.ts',
-    find: 'this.#host.isStopping && this.#host.keepsPortables',
-    replace: 'false'
+    find: 'this.dropped ||= this.#host.isStopping',
+    replace: 'this.dropped ||= false'
   },
   {
     ...TAKEOVER,

@@ -8,8 +8,6 @@ import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 
 /** The calls that the leader holds for this node at a time. */
 const MAX_OPEN = 256
-/** How long a leader without the call `follow` is not asked for it again. */
-const UNSUPPORTED_MS = 60_000
 
 export interface Followed extends Wait, Pick<Actor, 'noAdmin'> {
   isWanted(): boolean
@@ -30,8 +28,6 @@ export class JobFollower {
   readonly #client: LeaderClient<Call>
   #due: Followed[] = []
   #open = 0
-  /** In monotonic ms. */
-  #unsupportedUntil = 0
 
   constructor(clock: Clock, client: LeaderClient<Call>) {
     this.#clock = clock
@@ -50,7 +46,7 @@ export class JobFollower {
   }
 
   async #follow(jobs: Followed[]): Promise<void> {
-    const mayCall = this.#open < MAX_OPEN && this.#clock.monotonic() >= this.#unsupportedUntil
+    const mayCall = this.#open < MAX_OPEN
     let waiting = jobs
     this.#open++
     while (mayCall && waiting.length > 1) {
@@ -75,8 +71,7 @@ export class JobFollower {
     try {
       const reply = await this.#client.attempt(call, encodeWaits(jobs as Followed[]), { wait: POLL_MS, lane: 'normal' })
       return decodeNews(reply as Uint8Array)
-    } catch (error) {
-      if (!this.#client.isTransient(error)) this.#unsupportedUntil = this.#clock.monotonic() + UNSUPPORTED_MS
+    } catch {
       return []
     }
   }

@@ -27,8 +27,6 @@ const MAX_HELD = 256
 /** Further `wait` and `poll` calls queue, so that the leader keeps room for this node's submissions and reports. */
 const MAX_OPEN_GROUPS = 768
 const MAX_OPEN_POLLS = 4_096
-/** How long a leader without the call `wait` is not asked for it again. */
-const UNSUPPORTED_MS = 60_000
 /** With a shorter timeout, a first poll is not held. The timeout's error names the state that it has returned. */
 const MIN_HELD_TIMEOUT_MS = 1_000
 
@@ -58,8 +56,6 @@ export class JobPoller {
   readonly #open = new Limiter(MAX_OPEN_GROUPS)
   readonly #polls = new Limiter(MAX_OPEN_POLLS)
   #held = 0
-  /** In monotonic ms. */
-  #unsupportedUntil = 0
 
   constructor(clock: Clock, client: LeaderClient<Call>) {
     this.#clock = clock
@@ -119,7 +115,6 @@ export class JobPoller {
     const { agent, id, after, seen, caller } = call
     const options = { wait: POLL_MS, progress, isWanted, repeated: () => reached(false) }
     const hold = (held: PollCall): Promise<PollReply> => this.#polls.run(() => this.#client.call(held, options))
-    if (this.#clock.monotonic() < this.#unsupportedUntil) return hold(call)
     if (this.#held < MAX_HELD) {
       this.#held++
       const reply = await hold(call).finally(() => this.#held--)
@@ -171,7 +166,6 @@ export class JobPoller {
         return this.#wait(group, failures + 1)
       }
       // The waiters' own polls report any error that concerns them.
-      this.#unsupportedUntil = this.#clock.monotonic() + UNSUPPORTED_MS
     }
     for (const waiter of woken) if (group.waiters.delete(waiter)) waiter.wake()
     if (serial === group.serial) this.#schedule(group)

@@ -7,12 +7,7 @@ import { needsCheck, readDataCopy, readDataWithin } from '../../../protocols/env
 import type { Payload, Priority } from '../../../protocols/envelope/message/message.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { type ErrorCode, MeshError, RemoteError } from '../../../protocols/errors.ts'
-import {
-  FOLLOWED_BYTES,
-  MAX_NOTIFICATION_BYTES,
-  NEW_CALLS,
-  WAIT_CALLS
-} from '../../../protocols/replicated-jobs/constants.ts'
+import { FOLLOWED_BYTES, MAX_NOTIFICATION_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE, writeValue } from '../../../protocols/replicated-jobs/fields.ts'
 import type {
   BulkReply,
@@ -45,7 +40,7 @@ import type { NotifyReply } from '../leader/notification-calls.ts'
 import type { FailuresReply } from '../leader/queries.ts'
 import { checkHoldSelector, checkSelector, checkSettings } from '../limits/declaration.ts'
 import type { LimitsReply } from '../limits/limit-calls.ts'
-import { isFinished, needsNewLeader, noJob, seenOf } from '../records.ts'
+import { isFinished, noJob, seenOf } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
 import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
@@ -111,7 +106,7 @@ export class JobsApi implements TurnJobs {
   async get(agent: string, id: string, options: GetJobOptions = {}, type?: string): Promise<JobRecord | undefined> {
     checkCall(agent, id, options, 'data', 'steps')
     const [data, steps] = [flagOf('data', options.data), flagOf('steps', options.steps)]
-    const call = { op: 'get', agent, id, data, steps, outcomes: steps, unread: steps } as const
+    const call = { op: 'get', agent, id, data, steps } as const
     const record = await this.#call<WireRecord | undefined>(call, options)
     if (record !== undefined) checkType(record, type)
     return record && this.#recordOf(record)
@@ -260,14 +255,10 @@ export class JobsApi implements TurnJobs {
     }
   }
 
-  /** A leader of 0.2.0 would ignore the other conditions in a `list` call. */
   async *#list(filter: ListFilter, options: WaitOptions, start?: ListReply['before']): AsyncGenerator<JobRecord> {
-    const { agent, state, turnsOf, ...others } = filter
-    const isPlain = Object.values(others).every((value) => value === undefined)
-    const call: Call = isPlain ? { op: 'list', agent, state, turnsOf } : { op: 'scan', action: 'list', ...filter }
     let before = start
     do {
-      const page = await this.#call<ListReply>({ ...call, before }, options)
+      const page = await this.#call<ListReply>({ op: 'list', ...filter, before }, options)
       for (const [i, record] of page.records.entries())
         yield { ...this.#recordOf(record), cursor: page.positions[i]!.join('.') }
       before = page.before
@@ -315,10 +306,8 @@ export class JobsApi implements TurnJobs {
     checkOptions(options, 'discardSteps', 'budget')
     const { discardSteps: flag, budget, ...wait } = options
     const discardSteps = flagOf('discardSteps', flag)
-    const call: ControlCall =
-      budget === undefined
-        ? { op: discardSteps ? 'restart' : 'retry', agent, id }
-        : { op: 'extend', agent, id, discardSteps, budget: amountsOf('budget', budget) }
+    const amounts = budget === undefined ? undefined : amountsOf('budget', budget)
+    const call = { op: 'retry', agent, id, discardSteps, budget: amounts } as const
     return this.#control(call, wait, (state) => !isFinished(state))
   }
 
@@ -440,8 +429,7 @@ export class JobsApi implements TurnJobs {
 
   async liftHolds(selector: LimitSelector, options: WaitOptions = {}): Promise<boolean> {
     checkOptions(options)
-    const call = { op: 'lift', ...checkHoldSelector(selector) } as const
-    return this.#change(call, options).catch(needsNewLeader('Lifting a hold', '0.5.0'))
+    return this.#change({ op: 'lift', ...checkHoldSelector(selector) }, options)
   }
 
   async limits(options: WaitOptions = {}): Promise<JobLimit[]> {
@@ -464,19 +452,15 @@ export class JobsApi implements TurnJobs {
   async schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord> {
     const { templates, messageBytes } = this.#components
     const { call, body } = declarationOf(name, options, templates(), messageBytes)
-    return this.#declare(async () => {
-      // An older leader would take the job for malformed.
-      if ((options.tenant ?? options.budget) !== undefined) await this.#call({ op: 'limits', after: '\uffff' }, options)
-      return this.#call<ScheduleRecord>(call, options, { body })
-    }, options)
+    return this.#declare(() => this.#call<ScheduleRecord>(call, options, { body }), options)
   }
 
   async schedules(options: GetJobOptions = {}): Promise<ScheduleRecord[]> {
     checkOptions(options, 'data')
-    const op = flagOf('data', options.data) ? 'definitions' : 'schedules'
+    const call = { op: 'schedules', data: flagOf('data', options.data) } as const
     const records: ScheduleRecord[] = []
     for (;;) {
-      const page = await this.#call<SchedulesReply>({ op, after: records.at(-1)?.name }, options)
+      const page = await this.#call<SchedulesReply>({ ...call, after: records.at(-1)?.name }, options)
       for (const { data, ...record } of page.records)
         records.push(data ? { ...record, data: this.#decode(data) } : record)
       if (!page.more) return records
@@ -503,20 +487,16 @@ export class JobsApi implements TurnJobs {
     return (await this.#call(call, options, { repeated })) === true || inDoubt
   }
 
-  #call<Reply>(given: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
-    const call: Call =
-      given.op === 'scan' && (given.waitingFor ?? given.tenant) !== undefined ? { ...given, op: 'select' } : given
+  #call<Reply>(call: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
     const { timeout, signal } = options
     const order = orderOf(call)
-    const reply = this.#components.client.call<Reply>(this.#withActor(call), {
+    return this.#components.client.call<Reply>(this.#withActor(call), {
       timeout,
       stallTimeout: DEFAULT_TIMEOUT_MS,
       signal,
       order,
       ...more
     })
-    if (WAIT_CALLS.includes(call.op)) return reply.catch(needsNewLeader('This call or option', '0.4.0'))
-    return NEW_CALLS.includes(call.op) ? reply.catch(needsNewLeader('This call or option')) : reply
   }
 
   #poll(call: PollCall, options: PollOptions): Promise<PollReply> {
@@ -577,7 +557,7 @@ export class JobsApi implements TurnJobs {
 /** Waits for news of a job. With `after`, any new part or state is news; otherwise only the end. */
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
 
-type ControlCall = CallOf<'cancel' | 'retry' | 'restart' | 'extend'>
+type ControlCall = CallOf<'cancel' | 'retry'>
 
 type ListFilter = WireFilter & { readonly turnsOf?: string }
 

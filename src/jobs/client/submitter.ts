@@ -21,7 +21,7 @@ import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
-import type { LeaderAttemptOptions, LeaderClient } from '../../consensus/paged/leader-client.ts'
+import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { type Submitted, Submitter } from '../../consensus/paged/submitter.ts'
 import type { Schedule } from '../../delivery/sender/scheduled/scheduled-send.ts'
 import type { SendOverrides } from '../../delivery/sender/sends/send-policy.ts'
@@ -31,7 +31,6 @@ import { agentOf, isForeign } from '../../messaging/source.ts'
 import { EXISTING } from '../../messaging/step.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { ControlReply } from '../leader/job-control.ts'
-import { needsNewLeader, TERMS_CALL } from '../records.ts'
 import { encodeValue, timeOf } from '../values.ts'
 import { type AwaitJob, JobReceipt } from './job-receipt.ts'
 
@@ -193,34 +192,14 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
       const batches = batchesOf(jobs)
       if (this.leader.hasTarget) for (const pending of jobs) pending.sends++
       const order = new Set(batches.map((batch) => flowOf(batch[0]!)))
-      const reply = await this.#attempt(jobs, encodeBatches(batches), { progress, order })
-      if (reply === undefined) return
+      const body = encodeBatches(batches)
+      const reply = (await this.leader.attempt({ op: 'submit' }, body, { progress, order })) as SubmitReply
       this.answeredAt = this.clock.monotonic()
-      const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
+      const existing = (reply[batches.length] as readonly ExistingJob[]).values()
       const reruns = batches.flatMap((batch, i) => this.#settleBatch(batch, reply[i] as Admissions, existing))
       if (reruns.length > 0) await Promise.all(reruns)
     })
     if (this.#keyedCall === all) this.#keyedCall = undefined
-  }
-
-  /** Resolves with undefined if the leader is too old for some of the jobs. The others are then repeated. */
-  async #attempt(
-    jobs: readonly PendingJob[],
-    body: Uint8Array,
-    options: LeaderAttemptOptions
-  ): Promise<SubmitReply | undefined> {
-    const newer = jobs.filter(({ job }) => job.terms !== undefined)
-    const reply = this.leader.attempt(
-      { op: newer.length === 0 ? 'submit' : 'enqueue' },
-      body,
-      options
-    ) as Promise<SubmitReply>
-    if (newer.length === 0) return reply
-    return reply.catch(needsNewLeader(TERMS_CALL, '0.4.0')).catch((error: MeshError) => {
-      if (error.code !== 'ERR_UNSUPPORTED') throw error
-      for (const pending of newer) this.fail(pending, error)
-      return undefined
-    })
   }
 
   /** Returns the reruns that it has begun. */
@@ -248,20 +227,20 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
       const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
       const isNew = mayBeNew && !equal?.isStored
       if (isNew && equal !== undefined) equal.isStored = true
-      if (!mayBeNew && needsRerun(pending, known)) reruns.push(this.#rerun(pending, agent, known))
+      if (!mayBeNew && needsRerun(pending, known!)) reruns.push(this.#rerun(pending, agent, known!))
       else this.#resolve(pending, agent, isNew, known)
     }
     return reruns
   }
 
   /** Queues the job, if it has not ended again since. If its record is gone afterwards, the send stays unsettled. */
-  async #rerun(pending: PendingJob, agent: string, known: ExistingJob | undefined): Promise<void> {
-    const [, finishedAt, hasOtherData = false] = known ?? []
+  async #rerun(pending: PendingJob, agent: string, known: ExistingJob): Promise<void> {
+    const [, finishedAt, hasOtherData = false] = known
     const { source } = pending.attributes
     const caller = isForeign(source) ? agentOf(source) : undefined
     const call = { op: 'retry', agent, id: pending.job.id, finishedAt, hasOtherData, caller } as const
     let inDoubt = false
-    const repeated = (): boolean => (inDoubt = finishedAt !== undefined)
+    const repeated = (): boolean => (inDoubt = true)
     try {
       const { changed, state } = await this.leader.call<ControlReply>(call, { isWanted: () => !pending.gone, repeated })
       this.answeredAt = this.clock.monotonic()
@@ -290,12 +269,11 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
   }
 }
 
-function needsRerun({ rerun }: PendingJob, known: ExistingJob | undefined): boolean {
+function needsRerun({ rerun }: PendingJob, [state, finishedAt]: ExistingJob): boolean {
   // The replay of a dead letter has no time, and leaves a cancelled child alone.
-  const isCancelled = known?.[0] === 'cancelled' && Number.isFinite(rerun)
-  if (typeof rerun === 'number') return (known?.[0] === 'failed' || isCancelled) && known[1] <= rerun
-  // A leader of an earlier release does not say the state, so the retry finds out.
-  return rerun && (known === undefined || known[0] === 'failed' || known[0] === 'cancelled')
+  const isCancelled = state === 'cancelled' && Number.isFinite(rerun)
+  if (typeof rerun === 'number') return (state === 'failed' || isCancelled) && finishedAt <= rerun
+  return rerun && (state === 'failed' || state === 'cancelled')
 }
 
 /** Jobs start in order only within one agent and type, so others may overtake a large job. */
@@ -308,8 +286,7 @@ function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {
   let last: PendingJob | undefined
   for (const pending of jobs) {
     const isAlone = needsOwnBatch(pending) || (last !== undefined && needsOwnBatch(last))
-    // Older voters refuse a batch with terms as a whole.
-    const isAlike = pending.job.parent === last?.job.parent && !pending.job.terms === !last?.job.terms
+    const isAlike = pending.job.parent === last?.job.parent
     if (pending.attributes === last?.attributes && isAlike && !isAlone) batches.at(-1)!.push(pending)
     else batches.push([pending])
     last = pending

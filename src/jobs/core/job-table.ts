@@ -2,6 +2,7 @@
 
 import {
   Admission,
+  COMMAND_VERSION,
   ID_BYTES,
   MAX_FLOWS,
   MAX_PROGRESS_BYTES,
@@ -10,14 +11,14 @@ import {
   RECORD_OVERHEAD,
   UpdateResult
 } from '../../../protocols/replicated-jobs/constants.ts'
-import {
-  type Command,
-  type SubmittedJob,
-  type Terms,
-  type Update,
-  type UpdateOf,
-  versionOf,
-  type WireState
+import type {
+  Command,
+  ConfiguredLimits,
+  SubmittedJob,
+  Terms,
+  Update,
+  UpdateOf,
+  WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { fitsShare, RESERVE, Shares } from '../../base/core/flow/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
@@ -90,7 +91,7 @@ export interface AgentUsage {
 }
 
 /**
- * The flags of a job that has left its worker to wait. A member of 0.4.0 does not set the last two, so they may only
+ * The flags of a job that has left its worker to wait. A snapshot of 0.4.0 lacks the last two, so they may only
  * inform the leader, and must never change what a command does.
  */
 const Parked = { wakesOnNotification: 1, expires: 2, mayBeWoken: 4, noQuota: 8, isRetry: 16 } as const
@@ -118,7 +119,8 @@ function partOverhead(item: number): number {
  * - Only finished jobs are evicted.
  * - The command that cancels a job also cancels its unfinished descendants. Neither they nor replaced jobs get an update.
  * - A job with steps to undo does not end when it fails or is cancelled. It is queued again, and keeps its key.
- * - Until its first command of version 2, the table changes exactly like that of 0.2.0.
+ * - A stored log is applied by the rules of its commands' version, exactly as the release that wrote it did. The first
+ *   command of a leader has `COMMAND_VERSION`, so all replicas change to today's rules at one index.
  */
 export class JobTable {
   readonly rows = new Rows()
@@ -246,7 +248,7 @@ export class JobTable {
   }
 
   /** The earliest time at which an empty command would change something. */
-  nextSweep({ retention, finishedBytes }: Command['limits']): number {
+  nextSweep({ retention, finishedBytes }: ConfiguredLimits): number {
     if (!this.finished.excess(finishedBytes).next().done) return 0
     return Math.min(this.due.next, this.finished.oldestEnd + retention)
   }
@@ -255,11 +257,7 @@ export class JobTable {
   apply(command: Command, page: number): Uint8Array {
     const { time, items } = command
     const results = new Uint8Array(items.length)
-    const version = versionOf(command.limits)
-    if (this.version === 1 && version > 1) this.#upgrade()
-    if (this.version < 3 && version >= 3) this.rivals.upgrade()
-    if (this.version < 4 && version >= 4) this.limits.holds.upgrade(time)
-    this.version = Math.max(this.version, version)
+    if (command.version > this.version) this.upgrade(command.version, time)
     this.spending.time = time
     this.retain(page)
     for (let left = MAX_SWEEP; left > 0 && this.due.next <= time; left--) this.#becomeDue(this.due.first)
@@ -384,7 +382,7 @@ export class JobTable {
     this.#tenantBytes[tenant] = (this.#tenantBytes[tenant] ?? 0) + bytes - progressBytes
   }
 
-  /** In version 2, progress has a limit of its own, so that it cannot take the reserve of other agents. */
+  /** From version 2 on, progress has a limit of its own, so that it cannot take the reserve of other agents. */
   #hasRoom(agent: string, bytes: number, limits: Command['limits']): boolean {
     if (this.version === 1) return this.backlog < limits.backlog && this.backlogBytes + bytes <= limits.backlogBytes
     const own = this.agents.get(agent) ?? NO_USAGE
@@ -761,8 +759,7 @@ export class JobTable {
       const isFull = this.backlogBytes > PROGRESS_HEADROOM * limits.backlogBytes + MAX_PROGRESS_BYTES
       progress.trim(isFull ? 0 : MAX_PROGRESS_BYTES - bytes, this.#release)
     } else {
-      const { progressBytes: limit = Infinity } = limits
-      const fits = fitsShare(limit, this.progressBytes, this.flowOf(row).usage.progressBytes, bytes)
+      const fits = fitsShare(limits.progressBytes, this.progressBytes, this.flowOf(row).usage.progressBytes, bytes)
       if (skipped > 0 || !fits) progress.trim(0, this.#release)
       else if (before + bytes > MAX_PROGRESS_BYTES) progress.trim(TRIMMED_BYTES - bytes, this.#release)
       progress.dropped += skipped
@@ -779,8 +776,21 @@ export class JobTable {
     return true
   }
 
+  /** Whether the table follows the rules of `COMMAND_VERSION`. */
+  get isCurrent(): boolean {
+    return this.version === COMMAND_VERSION
+  }
+
+  /** Converts the state for the rules of a higher version. */
+  upgrade(version: number, time: number): void {
+    if (this.version === 1) this.#leaveVersion1()
+    if (this.version < 3 && version >= 3) this.rivals.upgrade()
+    if (this.version < 4 && version >= 4) this.limits.holds.upgrade(time)
+    this.version = version
+  }
+
   /** Charges progress by its real size, and groups the finished jobs by agent. */
-  #upgrade(): void {
+  #leaveVersion1(): void {
     const { rows } = this
     const finished = this.finished.lists().flatMap((lists) => lists.flatMap((list) => [...list.rowsIn(rows)]))
     for (const [row, progress] of this.progress) {

@@ -25,7 +25,7 @@ export interface Rivalry {
 
 /** The job table's index of unfinished jobs by key. */
 export class KeyRivals {
-  /** The jobs that are known to have started. Only version 3 has them. */
+  /** The jobs that are known to have started. Versions below 3 do not keep them. */
   readonly started: Set<number> = new Set()
   /** For the jobs with `maxDelay`, the time by which they and their replacements are due. */
   readonly deadlines: Map<number, number> = new Map()

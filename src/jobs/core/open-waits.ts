@@ -20,9 +20,9 @@ export function afterFailure(waits: OpenWaits, earlier: OpenWaits | undefined, s
   return waits.until === earlier?.until && waits.until <= startedAt ? { ...waits, until: NEVER } : waits
 }
 
-/** Parks a job until its retry at the latest. The setback `waits` has all the names, so these are only for 0.4.0. */
+/** Parks a job until its retry at the latest. The names are left out, because the setback `waits` has them. */
 export function untilRetry(waits: OpenWaits, retryAt: number): Omit<Parking, 'expires'> {
-  return { ...firstNames(waits), until: Math.min(waits.until, retryAt) }
+  return { ...waits, notifications: [], sleeps: [], until: Math.min(waits.until, retryAt) }
 }
 
 /** Keeps `count` names of each list, and only as many as fit into `bytes`. */
@@ -37,7 +37,7 @@ export function firstNames<T extends AwaitedEvents>(awaited: T, count = MAX_AWAI
     : awaited
 }
 
-/** Whether a leader of 0.4.0 would refuse the lists. */
+/** Whether a list has more names than one wait can have. */
 export function hasManyNames(awaited: AwaitedEvents | undefined): boolean {
   return awaited !== undefined && Math.max(awaited.notifications.length, awaited.sleeps.length) > MAX_AWAITED
 }

@@ -43,8 +43,7 @@ export class Feeder {
     const wakeAt = (): number => Math.ceil(scheduler.places.wakeAt - clock.now() + clock.monotonic())
     this.#wakeup = new Wakeup(clock, wakeAt, this.#fillDue)
     scheduler.places.onFreed = this.#schedule
-    // A group of version 1 has no steps.
-    if (state.version > 1 && roster.silent.size > 0) this.#inherited = new InheritedKeys(state.table, clock.now())
+    if (roster.silent.size > 0) this.#inherited = new InheritedKeys(state.table, clock.now())
     for (const flow of flows.values()) {
       const mayBeSent = roster.awaits(flow.agent) ? flow.reach : 0
       let position = 0

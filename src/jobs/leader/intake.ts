@@ -24,7 +24,6 @@ import { agentOf, isForeign } from '../../messaging/source.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
-import { TERMS_CALL } from '../records.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
 import type { Dispatching } from './job-dispatcher.ts'
@@ -120,7 +119,7 @@ export class Intake {
   #admitChild(peer: string, { attributes }: Batch, { parent, key }: Submission): void {
     const { state, dispatcher } = this.#components
     const { table } = state
-    const row = checkAttempt(this.#components, peer, parent!)
+    const row = checkAttempt(this.#components, peer, parent!, 'ERR_ABORTED')
     const wanted = key === undefined ? undefined : keyFingerprint(attributes.routing!.target!, key)
     for (let at = row; wanted !== undefined && at !== NONE && !table.isFinished(at); at = table.family.parentOf(at))
       if (table.rows.key[at] === wanted)
@@ -158,9 +157,7 @@ export class Intake {
           `The job has ${sizeOf(job)} bytes, more than the leader's limits.messageBytes.`
         )
       if (code > DataCode.bytes) checkPayload(data, code, decoding)
-      if (job.terms === undefined) continue
-      proposer.requireWaits(TERMS_CALL)
-      proposer.hasRules = access.hasRules
+      if (job.terms !== undefined) proposer.hasRules = access.hasRules
     }
     return submitter
   }

@@ -31,15 +31,12 @@ export class JobControl {
     this.#components = components
   }
 
-  async one(peer: string, call: CallOf<'cancel' | 'retry' | 'restart' | 'extend'>): Promise<ControlReply> {
+  async one(peer: string, call: CallOf<'cancel' | 'retry'>): Promise<ControlReply> {
     const { state, proposer, queries } = this.#components
     const { op, agent, id } = call
     const { table } = state
     const row = await queries.ownRow(peer, call)
-    if (op === 'restart') proposer.requireVoters('discardSteps')
-    if (op === 'extend') proposer.requireWaits('A budget')
-    const discardSteps = op === 'restart' || (op === 'extend' && call.discardSteps)
-    const finishedAt = op === 'retry' ? call.finishedAt : undefined
+    const { discardSteps = false, finishedAt, budget }: Partial<CallOf<'retry'>> = op === 'retry' ? call : {}
     const mayRetry = (stored: StoredJob): boolean => {
       if (stored.job.id !== id || !this.#hasFailed(row)) return false
       if (finishedAt !== undefined && finishedAt !== table.rows.endsAt[row]) return false
@@ -56,9 +53,9 @@ export class JobControl {
     const effects: Effect[] = []
     if (row === NONE) return { changed: false, state: undefined }
     // The descendants are queued before the job, and must find its new budget.
-    if (op === 'extend' && (await this.#read(row, mayRetry, id))) {
+    if (budget !== undefined && (await this.#read(row, mayRetry, id))) {
       const address = { agent, id, sequence: table.rows.sequence[row]!, attempt: 0, worker: '' }
-      proposer.add({ kind: 'budgeted', ...address, ...NO_VALUE, facts: { budget: call.budget } })
+      proposer.add({ kind: 'budgeted', ...address, ...NO_VALUE, facts: { budget } })
     }
     if (op === 'cancel') await this.#cancelUnfinished(row, id, effects)
     else if (op === 'retry' && call.hasOtherData && (await this.#endedBeforeRedo(row)))
@@ -164,7 +161,6 @@ export class JobControl {
     const { state, proposer } = this.#components
     const { table } = state
     if (dryRun) return true
-    proposer.requireUpgrade('purge()')
     const address = { agent: table.flowOf(row).agent, id: stored.job.id, sequence: table.rows.sequence[row]! }
     const update = { ...NO_VALUE, ...address, attempt: 0, worker: '' }
     return this.#effectOf(proposer.add({ ...update, kind: 'purged' }))
@@ -272,13 +268,10 @@ export class JobControl {
     if (isLost && isGone && !send.coordinated) send.bound = undefined
     if (send.undo !== undefined) send.redoneAt = Math.ceil(sending.clock.now())
     send.restart(undefined)
-    if (discardSteps) {
-      proposer.requireUpgrade('discardSteps')
-      dispatcher.record(send, 'cleared')
-    }
+    if (discardSteps) dispatcher.record(send, 'cleared')
     const { at, delay, ttl = proposer.limits.ttl } = stored.job
     const dueAt = at > 0 ? Math.ceil(at) : stored.submittedAt + delay
-    const isEarly = at + delay > 0 && dueAt > sending.clock.now() && proposer.upgrade(3) > 2
+    const isEarly = at + delay > 0 && dueAt > sending.clock.now()
     return this.#effectOf(dispatcher.recordTransition(send, { kind: 'requeued', ttl }, isEarly ? { dueAt } : undefined))
   }
 

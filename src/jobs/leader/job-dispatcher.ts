@@ -24,7 +24,6 @@ import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy
 import { hasCode } from '../../delivery/failures.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempts/attempt-runner.ts'
 import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
-import { aliasOf } from '../core/id-index.ts'
 import { ANY_NOTIFICATION, afterFailure, hasNews, openWaits, untilRetry } from '../core/open-waits.ts'
 import { seriesOf } from '../core/retry-plan.ts'
 import type { Scheduler } from '../core/scheduler.ts'
@@ -35,7 +34,6 @@ import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, JobTemplates, type Occupancy } from './job-send.ts'
 import { Keepers } from './keepers.ts'
 import { KeyAffinity } from './key-affinity.ts'
-import { NewerWorkers } from './newer-workers.ts'
 import { StartGate } from './start-gate.ts'
 import type { Term } from './term.ts'
 import { hasDiverged, NOT_UNDONE, undoOf, withFailure } from './undo-log.ts'
@@ -54,20 +52,12 @@ interface JobDispatcherComponents extends Omit<Dispatching, 'dispatcher'> {
   onParked(row: number, peer: string, instance: string): void
 }
 
-const OLD_WORKER = new MeshError(
+const EXTERNAL_HOST = new MeshError(
   'ERR_UNSUPPORTED',
-  'An exactly-once replicated job, or the turn of a task, needs a worker in the mesh whose release has replicated jobs.'
-)
-const CANNOT_RESUME = new MeshError(
-  'ERR_UNSUPPORTED',
-  'A job that has waited or is being undone needs a worker of phoenix-mesh 0.4.0 or later.'
-)
-const CANNOT_REPLAY = new MeshError(
-  'ERR_UNSUPPORTED',
-  'A job with stored calls of durable() needs a worker of phoenix-mesh 0.5.0 or later.'
+  'An external host cannot run an exactly-once job, the turn of a task, or a job that has waited or is being undone. ' +
+    'Start a worker in the mesh.'
 )
 const AWAITS_KEEPER = new MeshError('ERR_PEER_UNREACHABLE', 'The worker that has parked the job has not reported.')
-const CANNOT_HOLD = new MeshError('ERR_UNSUPPORTED', 'A worker of 0.4.0 cannot take a job during its retry delay.')
 /** How long a job that is woken while its pool is failing puts off a retry that is due. */
 const OUTAGE_HOLD_MS = 30_000
 const LEASE_EXPIRED = new MeshError('ERR_WORKER_LOST', 'The worker stopped reporting the job.')
@@ -104,7 +94,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keys: KeyAffinity
   readonly gate: StartGate
   readonly keepers: Keepers
-  readonly newerWorkers: NewerWorkers
   /** The running jobs that only wait. */
   readonly idle: Set<JobSend> = new Set()
   /** The sequence numbers of the jobs with a failed call that has reported a use later. Their next failure counts as paid. */
@@ -130,7 +119,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.keys = new KeyAffinity(components.sending.router)
     this.gate = new StartGate({ ...components, sends: this.#sends, putBack: (send) => this.#putBack(send) })
     this.keepers = new Keepers(components)
-    this.newerWorkers = new NewerWorkers({ ...components, putBack: (sends) => this.gate.recall(sends) })
   }
 
   get(row: number): JobSend | undefined {
@@ -144,7 +132,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** Builds the send of a job. It is in no queue yet. */
-  create(row: number, { attributes, owner, zone, job, update, updatedAt, unreadable }: StoredJob): JobSend {
+  create(row: number, { attributes, owner, zone, job, update, updatedAt }: StoredJob): JobSend {
     const { state } = this.#components
     const { sequence, endsAt } = state.table.rows
     const template = this.#templates.for(attributes, owner, zone, job.note !== undefined)
@@ -163,7 +151,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.announceRun()
     send.tenant = state.table.tenantOf(row)
     if (send.tenant !== '') draft.extra = { ...draft.extra, tenant: send.tenant }
-    send.isAlias = unreadable !== undefined && job.id === aliasOf(state.table.rows, row)
     return send
   }
 
@@ -515,14 +502,14 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** Returns the update's index in its command. */
   #record(send: JobSend, transition: Transition, attempt: number, { code, data } = NO_VALUE, own?: Setbacks): number {
     const { kind } = transition
-    const { template, id, isAlias, sequence, worker } = send
+    const { template, id, sequence, worker } = send
     let setbacks = send.storedSetbacks
     if (template.attributes.guarantee!.job!.turn) setbacks = { ...setbacks, isTurn: true }
     if (own !== undefined) setbacks = { ...setbacks, ...own }
     send.hasUpdates = true
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
-    const update = { kind, agent, id, isAlias, sequence, attempt, worker, setbacks, code, data }
+    const update = { kind, agent, id, sequence, attempt, worker, setbacks, code, data }
     return this.#components.proposer.add(Object.assign(update, transition))
   }
 
@@ -666,13 +653,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       return
     }
     if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
-    if (!this.newerWorkers.assign(send)) {
-      // That wait may take days, so other jobs get its place and its room in the window.
-      this.#components.scheduler.places.release(send.row)
-      this.#unload(send)
-      send.leaveWindow()
-      return
-    }
     // The job has ended since it parked, and is now being undone or retried.
     if (send.kept !== undefined && send.kept[1] !== send.wakes?.[1]) this.keepers.release(send, true)
     send.skipsRetry = this.#isEarly(send)
@@ -741,55 +721,41 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { send, peer } = attempt
     send.worker = peer
     send.startedAt = undefined
-    const reports = this.#components.roster.enlist(send.template.name, peer)
-    const isReady = typeof reports === 'boolean' && send.hasData && !this.newerWorkers.mustCheck(send, peer)
-    if (isReady) this.#transmit(attempt, reports)
-    else void this.#transmitLater(attempt, reports)
+    const enlisting = this.#components.roster.enlist(send.template.name, peer)
+    if (enlisting === undefined && send.hasData) this.#transmit(attempt)
+    else void this.#transmitLater(attempt, enlisting)
   }
 
-  async #transmitLater(attempt: Attempt<JobSend>, enlisted: boolean | Promise<boolean>): Promise<void> {
-    const { send, peer } = attempt
+  async #transmitLater(attempt: Attempt<JobSend>, enlisting: Promise<unknown> | undefined): Promise<void> {
+    const { send } = attempt
     try {
-      const reports = await enlisted
-      if (!attempt.ended && this.newerWorkers.mustCheck(send, peer) && (await this.newerWorkers.hasUnits(send))) {
-        this.#withhold(attempt)
-        return
-      }
+      await enlisting
       const transmit = ({ job }: StoredJob): void => {
         if (attempt.ended) return
         this.#load(send, job)
-        this.#transmit(attempt, reports)
+        this.#transmit(attempt)
       }
       // The data was unloaded to save memory, or because a worker had reported a start.
       if (!send.hasData) await this.#components.state.read(send.row, transmit)
-      else if (!attempt.ended) this.#transmit(attempt, reports)
+      else if (!attempt.ended) this.#transmit(attempt)
     } catch (error) {
       if (!attempt.ended) attempt.lost(error, 'unsent', false)
     }
   }
 
-  /** The worker cannot replay the job. That costs neither of them anything, and `ready` assigns a newer worker. */
-  #withhold(attempt: Attempt<JobSend>): void {
-    const { send, peer } = attempt
-    if (!this.#runner.end(attempt, undefined, 'neutral')) return
-    // A keeper that was rolled back has lost the handler.
-    if (send.kept?.[0] === peer) this.keepers.release(send)
-    this.#runner.judge(send, 'not-started', CANNOT_REPLAY)
-  }
-
-  #transmit(attempt: Attempt<JobSend>, reports: boolean): void {
+  #transmit(attempt: Attempt<JobSend>): void {
     const { send, peer } = attempt
     if (!this.gate.mayStart(send)) {
       if (this.#runner.end(attempt, undefined, 'neutral')) this.#putBack(send)
       return
     }
     if (send.closed > 0) this.#announceWake(send, peer)
-    const refusal = this.#whyTooOld(attempt, reports)
-    if (refusal === undefined) this.#runner.sender.transmit(attempt)
+    const isRefused = this.#components.sending.foreign.at(peer) !== undefined && needsReports(attempt)
+    if (!isRefused) this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
-      if (refusal === CANNOT_HOLD && this.#sleepsOn(send)) return
+      if (send.retryAt !== undefined && this.#sleepsOn(send)) return
       send.history.charges.avoid(peer)
-      this.#runner.judge(send, 'not-started', refusal)
+      this.#runner.judge(send, 'not-started', EXTERNAL_HOST)
     }
   }
 
@@ -810,24 +776,15 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       draft!.extra = { ...extra, retryAt, kept, crashed }
   }
 
-  /** If no worker can hold its failed calls, the job waits for the rest of its retry delay. */
+  /** If its pool has only external hosts, a job that was woken early waits for the rest of its retry delay. */
   #sleepsOn(send: JobSend): boolean {
-    const { clock, sending, roster } = this.#components
+    const { clock, sending } = this.#components
     const peers = sending.router.group(send.template.name)?.targets.keys()
-    if (peers?.some((peer) => roster.holdsRetries(peer))) return false
+    if (peers?.some((peer) => sending.foreign.at(peer) === undefined)) return false
     send.waits = undefined
     this.recordTransition(send, { kind: 'delayed', delay: Math.max(0, Math.ceil(send.retryAt! - clock.now())) })
     this.#settle(send)
     return true
-  }
-
-  /** A worker that knows no undo would run the job forwards. */
-  #whyTooOld({ send, peer, exclusive }: Attempt<JobSend>, reports: boolean): MeshError | undefined {
-    if (!reports && (exclusive || send.template.attributes.guarantee!.job!.turn)) return OLD_WORKER
-    if (send.retryAt !== undefined && !this.#components.roster.holdsRetries(peer)) return CANNOT_HOLD
-    return (send.wakes ?? send.undo ?? send.redoneAt) && !this.#components.roster.resumes(peer)
-      ? CANNOT_RESUME
-      : undefined
   }
 
   progress(attempt: Attempt<JobSend>, running: boolean): Promise<unknown> | undefined {
@@ -843,7 +800,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     return running && mustRecord ? proposer.committed.catch(() => {}) : undefined
   }
 
-  /** A worker that reports its runs acknowledges only committed ones, so this is one of an earlier release. */
+  /** A node of the mesh acknowledges only a committed success, so this has an effect only for an external host. */
   acknowledged({ send, peer, ended }: Attempt<JobSend>): void {
     if (send.gone || (ended && !send.accepts(peer, send.attempts))) return
     send.worker = peer
@@ -948,6 +905,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const event = { kind, agent: template.name, id, attempts, code: error!.code, message: error!.message }
     proposer.onApplied(index, (result) => result === UpdateResult.applied && emit(event))
   }
+}
+
+/** Whether the attempt needs a worker that reports its runs and replays steps. */
+function needsReports({ send, exclusive }: Attempt<JobSend>): boolean {
+  const isResumed = (send.retryAt ?? send.wakes ?? send.undo ?? send.redoneAt) !== undefined
+  return exclusive || isResumed || send.template.attributes.guarantee!.job!.turn === true
 }
 
 /** Rewords the runner's errors, which speak of messages and dead letters. */

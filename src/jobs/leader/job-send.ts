@@ -58,8 +58,6 @@ export class JobSend extends PendingSend {
   coordinated: string | undefined
   /** The worker whose local state the job has changed. */
   home: string | undefined
-  /** The worker that gets the next attempt, because others in the pool cannot replay the job. It is not stored. */
-  newerWorker: string | undefined
   /** While it is set, losing `worker` does not end the attempt. */
   portable: Portable | undefined
   error: RemoteErrorShape | undefined
@@ -98,8 +96,6 @@ export class JobSend extends PendingSend {
   /** The latest outcome that its run has reported is a value. */
   hasAdvanced = false
   failedStepMs: number | undefined
-  /** Its submission cannot be read, and `id` is an alias. */
-  isAlias = false
   /** Its worker is to return it, unless it has started. */
   isRecalled = false
   /** An update of it may be on its way into the log. */
@@ -251,9 +247,8 @@ export class JobSend extends PendingSend {
    * needs that worker's state, unless a coordinated group has it. Once claimed, it stays with its node or that group.
    */
   override get wanted(): RouteConstraints | undefined {
-    const { bound, coordinated } = this
-    const peer = this.home ?? this.newerWorker
-    if (peer !== undefined) return { ...this.constraints, peer }
+    const { bound, coordinated, home } = this
+    if (home !== undefined) return { ...this.constraints, peer: home }
     const needsOwner = this.template.delivery === 'exactly-once' && !coordinated
     const wasTried = this.recorded.attempt > 0 || this.setbacks?.rejectedBy !== undefined
     const leavesOwner = this.constraints?.key !== undefined && ((wasTried && !needsOwner) || this.mayMove?.())
@@ -354,9 +349,8 @@ export class JobTemplates {
   }
 
   /**
-   * A link accepts only its own node's sources, so the job travels like a forwarded message. Workers of earlier
-   * releases judge the name in that source, so under access rules it is the owner, and never a name that was merely
-   * claimed.
+   * A link accepts only its own node's sources, so the job travels like a forwarded message. Under access rules,
+   * the name in that source is the owner, and never a name that was merely claimed.
    */
   #build(submitted: AttributeSet, { owner, zone }: Submitter, isTurn: boolean): Template {
     const { sending, access, leadershipIndex } = this.#term

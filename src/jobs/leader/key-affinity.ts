@@ -23,7 +23,7 @@ export class KeyAffinity {
     this.#stateful.set(agent, peer)
   }
 
-  /** Call only for a worker that reports its use of state, and after `usesState`. */
+  /** Call after `usesState`. */
   succeeded({ name, flow }: Template, peer: string): void {
     if (this.#stateful.get(name) !== peer) this.#stateless.set(flow, peer)
   }

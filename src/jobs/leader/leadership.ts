@@ -1,7 +1,6 @@
 /** One period in which this node leads the jobs group. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
 import { type Flow, STATE_OF, type TableObserver } from '../core/job-table.ts'
@@ -31,7 +30,6 @@ import { WorkerRoster } from './worker-roster.ts'
 /** The calls that an overloaded leader refuses. */
 const ADDING_CALLS: ReadonlySet<Call['op']> = new Set([
   'submit',
-  'enqueue',
   'report',
   'acquire',
   'schedule',
@@ -103,12 +101,9 @@ export class Leadership implements TableObserver {
     const { queries, replica, leadershipIndex, confirm } = this.#term
     if (ADDING_CALLS.has(call.op) && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
-    if (NEW_CALLS.includes(call.op)) this.#proposer.requireVoters('This call or option')
-    if (queries.holdsCalls || (call.op !== 'submit' && call.op !== 'enqueue' && call.op !== 'report'))
-      this.#proposer.hurry()
+    if (queries.holdsCalls || (call.op !== 'submit' && call.op !== 'report')) this.#proposer.hurry()
     switch (call.op) {
       case 'submit':
-      case 'enqueue':
         return this.#intake.submit(peer, body)
       case 'report':
         if (call.epoch === leadershipIndex) return this.#reports.handle(peer, call, body)
@@ -138,8 +133,6 @@ export class Leadership implements TableObserver {
       case 'list':
         return queries.scan(isWanted, () => queries.list(peer, { ...call, action: 'list' }))
       case 'scan':
-      case 'select':
-        if (call.action === 'list') return queries.scan(isWanted, () => queries.list(peer, call))
         if (call.action === 'failures') return queries.scan(isWanted, () => queries.failures(peer, call))
         if (call.index === undefined) await confirm()
         return this.#control.many(peer, { ...call, index: call.index ?? replica.applied }, isWanted)
@@ -147,8 +140,6 @@ export class Leadership implements TableObserver {
         return queries.scan(isWanted, () => queries.counts(queries.rights(peer, call)))
       case 'cancel':
       case 'retry':
-      case 'restart':
-      case 'extend':
         await confirm()
         return this.#control.one(peer, call)
       case 'schedule':
@@ -156,7 +147,6 @@ export class Leadership implements TableObserver {
       case 'unschedule':
         return this.#schedules.delete(peer, call)
       case 'schedules':
-      case 'definitions':
         return queries.scan(isWanted, () => this.#schedules.list(peer, call))
       case 'run':
         return this.#schedules.run(peer, call)
@@ -184,7 +174,6 @@ export class Leadership implements TableObserver {
     const now = clock.monotonic()
     this.#term.roster.tick(now, () => [...this.#dispatcher.holders(), ...this.#term.parked.workers()])
     this.#dispatcher.expireLeases(now, limits.deliveryTimeout, (worker) => this.#reports.holdsUp(worker, now))
-    this.#dispatcher.newerWorkers.review(now)
     this.#term.parked.tick(clock.now())
     this.#feeder.review()
     this.#term.quotas.queue.review(clock.now())

@@ -45,7 +45,6 @@ export async function notify(
   await confirm()
   const row = access.mayNotify(peer, call, agent) ? table.find(agent, id) : await queries.ownRow(peer, call)
   if (row === NONE) return { status: 'unknown' }
-  proposer.requireWaits('notify()')
   const bytes = data.length + RECORD_OVERHEAD
   const inbox = table.inboxes.get(row)
   const full = {
@@ -91,7 +90,7 @@ export async function readInbox(parts: Serving, peer: string, call: CallOf<'inbo
   const { clock, state, proposer, confirm } = parts
   const time = Math.floor(clock.now())
   await Promise.all([proposer.committed, confirm()])
-  const row = checkAttempt(parts, peer, { ...call, version: 3 })
+  const row = checkAttempt(parts, peer, call)
   const { count = 0, unread: entries = [] } = state.table.inboxes.get(row) ?? {}
   const unread: StoredNotification[] = []
   let bytes = 0

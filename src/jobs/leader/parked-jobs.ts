@@ -50,7 +50,7 @@ export class ParkedJobs {
   async start(): Promise<void> {
     const { table } = this.#components.state
     for (const row of table.parked.keys()) this.#followed.add(row)
-    for (const { queue } of table.version > 2 ? table.flows.values() : []) {
+    for (const { queue } of table.flows.values()) {
       for (const row of queue.rowsIn(table.rows)) {
         if (table.rows.updatePage[row] === 0) continue
         this.#followed.add(row)
@@ -134,8 +134,7 @@ export class ParkedJobs {
     const { state, proposer } = this.#components
     const { rows } = state.table
     const address = { agent: state.table.flowOf(row).agent, id: aliasOf(rows, row), sequence: rows.sequence[row]! }
-    const rest = { isAlias: true, attempt: 0, worker: '' }
-    if (!this.#stopped) proposer.add({ kind: 'woken', ...address, ...rest, ...NO_VALUE })
+    if (!this.#stopped) proposer.add({ kind: 'woken', ...address, attempt: 0, worker: '', ...NO_VALUE })
   }
 
   /** A call that has overtaken the report of its parking changes nothing. The worker repeats it. */
@@ -156,8 +155,6 @@ export class ParkedJobs {
       const hasWorker = send.recorded.kind === 'running' || table.parked.has(row)
       if (hasWorker && send.recorded.worker !== peer) return 'moved'
       if (send.recorded.kind === 'running' || send.wakes?.[1] !== attempt) return 'woken'
-      if (table.parked.has(row) && !table.mayBeWoken(row))
-        throw new MeshError('ERR_UNSUPPORTED', `Job "${id}" cannot be woken, because a leader of 0.4.0 has parked it.`)
       dispatcher.keepers.wakers.set(row, [peer, attempt])
       if (table.parked.has(row)) this.wake(row)
       else this.changed(row)

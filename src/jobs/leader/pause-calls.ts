@@ -14,12 +14,9 @@ const RECALL_POLL_MS = 10
 
 /** Resolves with whether the call has changed anything. */
 export async function setPause(parts: Serving, peer: string, call: CallOf<'pause'>): Promise<boolean> {
-  const { state, access, proposer, dispatcher, feeder, queries, confirm, emit } = parts
+  const { access, proposer, dispatcher, feeder, queries, confirm, emit } = parts
   const { agent, type, paused } = call
   const by = access.pauser(peer, call, agent, 'A pause')
-  // Without pauses the group may still be of version 1, which keeps a rollback open.
-  if (!paused && state.table.pauses.size === 0) return confirm().then(() => false)
-  proposer.requireUpgrade('A pause')
   const index = proposer.add({ kind: 'pause', agent, type: type ?? '', owner: paused ? by : '' })
   const result = (await proposer.committed).results[index]
   if (result === PauseResult.full)

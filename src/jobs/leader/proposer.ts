@@ -1,26 +1,16 @@
 /** Gathers the leader's changes of jobs into commands. */
 
-import { MeshError } from '../../../protocols/errors.ts'
 import { encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import {
-  MAX_FLOWS,
-  MAX_PROGRESS_BYTES,
-  MAX_STEP_BYTES,
-  RECORD_OVERHEAD
-} from '../../../protocols/replicated-jobs/constants.ts'
-import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
+import { MAX_PROGRESS_BYTES, MAX_STEP_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Change, ConfiguredLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
-import { MAX_FINISHED } from '../core/finished-jobs.ts'
 import { nameBytes } from '../core/open-waits.ts'
 import { usageBytes } from '../core/spending/amounts.ts'
-import { olderVoter } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 
 /** The progress of all unfinished jobs. Each part takes memory on every voter. */
 const MAX_ALL_PROGRESS = 2 ** 30
-/** Version 1 drops old progress only far beyond `backlogBytes`, so an excess on disk lowers that by a multiple. */
-const EXCESS_FACTOR = 8
 /** A batch of this many jobs suggests that another follows, and so many successes may wait this long for it. */
 const LINGER = { jobs: 32, ms: 15 }
 /** Successes do not wait for this long after a sign that a client or a run may depend on them. */
@@ -29,16 +19,14 @@ const HURRY_MS = 100
 export class JobProposer extends Proposer<Section> {
   /** Whether the leader had access rules when it last admitted a job with `onKey`. */
   hasRules = false
-  readonly #limits: CommandLimits
+  readonly #limits: ConfiguredLimits
   readonly #state: JobState
   readonly #clock: Clock
-  /** The version of the next command, unless the table is ahead. */
-  #wanted = 1
   /** In monotonic ms. */
   #largeBatchAt = Number.NEGATIVE_INFINITY
   #hurriedAt = Number.NEGATIVE_INFINITY
 
-  constructor(limits: CommandLimits, state: JobState, components: ProposerComponents) {
+  constructor(limits: ConfiguredLimits, state: JobState, components: ProposerComponents) {
     super(components)
     this.#limits = limits
     this.#state = state
@@ -46,7 +34,7 @@ export class JobProposer extends Proposer<Section> {
   }
 
   /** The configured limits, with fewer finished jobs if the voters' disks need the room. */
-  get limits(): CommandLimits {
+  get limits(): ConfiguredLimits {
     const { table, bytes, pinnedBytes } = this.#state
     const kept = this.disks.kept(this.#state)
     if (kept === undefined) return this.#limits
@@ -60,37 +48,6 @@ export class JobProposer extends Proposer<Section> {
     const fits = (onDisk: number): boolean =>
       stepBytes.fits(Math.min(this.#limits.backlogBytes / 4 + MAX_STEP_BYTES, onDisk), agent, bytes)
     return fits(stepBytes.total + this.disks.room(this.#state, bytes)) || fits(this.disks.maxPending)
-  }
-
-  /**
-   * Moves the group to `version`, or as far towards it as all its members read. Returns the version that it will have.
-   */
-  upgrade(version = 2): number {
-    if (this.#wanted < version) this.#wanted = Math.max(this.#wanted, Math.min(version, this.version))
-    return (this.#wanted = Math.max(this.#wanted, this.#state.version))
-  }
-
-  /** Throws `ERR_UNSUPPORTED` while a voter runs 0.2.0. `what` names the call. */
-  requireVoters(what: string): void {
-    if (this.version === 1) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what))
-  }
-
-  /** Call before adding a change that only version 3 has. Throws `ERR_UNSUPPORTED` while a voter runs 0.3.0. */
-  requireWaits(what: string): void {
-    if (this.version < 3) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.4.0'))
-    this.upgrade(3)
-  }
-
-  /** The same for version 4. */
-  requireCorrections(what: string): void {
-    if (this.version < 4) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.5.0'))
-    this.upgrade(4)
-  }
-
-  /** Call before adding a change that only version 2 has. Throws like `requireVoters`. */
-  requireUpgrade(what: string): void {
-    if (this.#wanted === 1) this.requireVoters(what)
-    this.upgrade()
   }
 
   /**
@@ -140,33 +97,15 @@ export class JobProposer extends Proposer<Section> {
     const room = Math.floor(this.disks.room(this.#state, added))
     // Submissions were admitted before they were added. Ticks and progress are left to the table.
     const isAdmitted = sections.some((section) => section.kind === 'batch' && section.tick === undefined)
-    const within = (bytes: number): number =>
-      isAdmitted ? limits.backlogBytes : Math.max(0, Math.min(limits.backlogBytes, bytes))
-    if (this.#state.version > 1 || room < added || this.#isNearLimit(limits, added)) this.upgrade()
-    if (this.#wanted === 1) {
-      const allowed = within(backlogBytes + Math.min(room, EXCESS_FACTOR * room))
-      return encodeCommand(time, { ...limits, backlogBytes: allowed }, sections, size)
-    }
     const configured = Math.min(MAX_ALL_PROGRESS, Math.floor(limits.backlogBytes / 4) + MAX_PROGRESS_BYTES)
     const onDisk = progressBytes + room
     const progress = Math.floor(
       Math.min(configured, onDisk < configured ? Math.max(onDisk, this.disks.maxPending) : onDisk)
     )
-    const allowed = within(backlogBytes - progressBytes + room)
-    const own = { backlogBytes: allowed, progressBytes: progress, version: this.#wanted, hasRules: this.hasRules }
+    const allowed = isAdmitted
+      ? limits.backlogBytes
+      : Math.max(0, Math.min(limits.backlogBytes, backlogBytes - progressBytes + room))
+    const own = { backlogBytes: allowed, progressBytes: progress, hasRules: this.hasRules }
     return encodeCommand(time, { ...limits, ...own }, sections, size)
-  }
-
-  /** Below its limits the table needs no version 2, and its voters can still be rolled back. */
-  #isNearLimit(limits: CommandLimits, bytes: number): boolean {
-    const { backlog, backlogBytes, progressBytes, finished, flows } = this.#state.table
-    const shares = [
-      (backlogBytes + finished.bytes + bytes) / Math.min(limits.backlogBytes, limits.finishedBytes),
-      backlog / limits.backlog,
-      finished.size / MAX_FINISHED,
-      flows.size / MAX_FLOWS,
-      progressBytes / MAX_PROGRESS_BYTES
-    ]
-    return Math.max(...shares) > 1 / 2
   }
 }

@@ -43,7 +43,7 @@ import { copied, lastPart, partsAfter, readPart, recentParts } from './part-read
 import { describeSteps, describeUnread, nameSteps } from './step-reader.ts'
 import { describeUndo, undoOf } from './undo-log.ts'
 
-type JobCall = CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart' | 'extend' | 'notify'>
+type JobCall = CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'notify'>
 type FlowCounts = Pick<Flow, 'agent' | 'type' | 'counts'>
 
 export interface FailuresReply extends Pick<ListReply, 'before'> {
@@ -147,7 +147,7 @@ export class Queries {
       if (record === undefined || state.table.rows.sequence[row] !== sequence) return undefined
       // A reader that may not see the history may not see what the steps have returned or thrown, or a wait would return.
       const seesValues = record.history !== undefined
-      const hasUnread = call.unread && seesValues && record.unreadNotifications !== undefined
+      const hasUnread = call.steps && seesValues && record.unreadNotifications !== undefined
       const unread = hasUnread ? handled(describeUnread(state, row, call.data)) : undefined
       const hasSteps = record.state === 'succeeded' && state.table.steps.has(row)
       const unreached = hasSteps && (await state.readPartly(row, call.id, ({ update }) => update?.setbacks?.unreached))
@@ -155,7 +155,7 @@ export class Queries {
       return {
         ...record,
         ...(unreachedSteps.length > 0 && { unreachedSteps }),
-        ...(call.steps && { steps: await describeSteps(state, row, call.outcomes === true && seesValues) }),
+        ...(call.steps && { steps: await describeSteps(state, row, seesValues) }),
         ...(unread && { unread: await unread })
       }
     })
@@ -453,12 +453,11 @@ export class Queries {
   }
 
   #poolStatusOf(row: number, resumes: boolean): Pick<WireRecord, 'missing' | 'poolFailing'> {
-    const { state, sending, dispatcher } = this.#components
+    const { state, sending } = this.#components
     const { agent, type } = state.table.flowOf(row)
     const { router, clock } = sending
     const [route, now] = [{ name: agent, operation: jobOperationOf(type) }, clock.monotonic()]
     return {
-      ...(dispatcher.newerWorkers.isWaiting(dispatcher.get(row)) && { missing: 'handler' }),
       ...(!router.handles(route, now, undefined) && { missing: router.hosts(agent, undefined) ? 'handler' : 'worker' }),
       ...(router.isFailing(route, now, { tenant: state.table.tenantOf(row), isResumed: resumes }) && {
         poolFailing: true

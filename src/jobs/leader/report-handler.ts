@@ -1,7 +1,6 @@
 /** Applies the reports of workers. */
 
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
-import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import {
   MAX_AMOUNT,
@@ -29,7 +28,6 @@ import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { codeOf, isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
-import { isRefusal } from '../../delivery/transient-error.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import type { JobTable } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
@@ -42,8 +40,6 @@ import { jobContinues, nameSteps } from './step-reader.ts'
 const FENCED_ENDS: readonly string[] = ['ERR_WORKER_LOST', 'ERR_TIMEOUT']
 
 const MAX_WORKERS = 65_536
-/** No worker stores a larger error. */
-const MAX_ERROR_BYTES = 32_768
 /** The part of a commit that counts against its workers' leases. */
 const COMMIT_MS = 500
 /** In place of a row: the peer may not host the agent. The run is dropped, whether or not the job exists. */
@@ -74,7 +70,7 @@ export class ReportHandler {
 
   async handle(peer: string, header: ReportHeader, body: Uint8Array): Promise<ReportReply> {
     const { leadershipIndex, state, proposer, roster, scheduler, dispatcher, access, checkLeading } = this.#components
-    const { serial, complete, stateful = [] } = header
+    const { serial, complete, stateful } = header
     const { table } = state
     const runs = decodeRuns(body)
     const serials = this.#serials.get(peer) ?? { small: 0, large: 0 }
@@ -152,14 +148,11 @@ export class ReportHandler {
       if (place === 'wanted' || (hasNoPlace && place === undefined && scheduler.isLimited(row)))
         places.push([i, place === 'wanted' && dispatcher.get(row)?.isResting === false])
     }
-    const news = { ...(header.portables && { portables: true }), ...(notified.length > 0 && { notified }) }
     return {
       epoch: leadershipIndex,
       serial,
       verdicts,
-      takesLarge: true,
-      takesAllNames: true,
-      ...news,
+      ...(notified.length > 0 && { notified }),
       ...(places.length > 0 && { places })
     }
   }
@@ -167,9 +160,6 @@ export class ReportHandler {
   /** They precede the steps of their report, so that a budget has them before the next step asks. */
   #correct(worker: string, { series, first, items }: NonNullable<ReportHeader['corrections']>): void {
     const { state, proposer, access, dispatcher } = this.#components
-    // A voter was rolled back since the runs began. Their steps then count.
-    if (proposer.version < 4) return
-    proposer.upgrade(4)
     for (const [i, { usage, isLate, portable: attempt = 0, unlessStored, ...address }] of items.entries()) {
       const facts = { usage, serial: [series, first + i] as [number, number] }
       if (!access.mayHost(worker, address.agent)) continue
@@ -187,7 +177,7 @@ export class ReportHandler {
     position: number,
     proposed: ProposedStep[]
   ): number {
-    const { ephemeral, blocked, stateful } = header
+    const { ephemeral, blocked } = header
     const { state, proposer, dispatcher, roster, scheduler } = this.#components
     const { agent, id, attempt, phase, firstPart, parts, outcome } = run
     if (known.time !== run.time) return Verdict.done
@@ -210,11 +200,9 @@ export class ReportHandler {
     dispatcher.found(send, peer, attempt)
     if (send.adoptedAt !== undefined) {
       dispatcher.renew(send)
-      Promise.resolve(outcome ?? roster.enlist(agent, peer)).catch(() => {})
+      if (outcome === undefined) roster.enlist(agent, peer)?.catch(() => {})
     }
-    // A worker of 0.2.0 would not confirm that a claimed job has not started.
-    const isRecalled = (phase === 'queued' || phase === 'claiming') && (header.recalls || send.bound === undefined)
-    if (isRecalled && !dispatcher.gate.mayStart(send)) {
+    if ((phase === 'queued' || phase === 'claiming') && !dispatcher.gate.mayStart(send)) {
       send.isRecalled = true
       return Verdict.recall
     }
@@ -227,9 +215,6 @@ export class ReportHandler {
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send
     dispatcher.waits(send, run.steps?.isWaiting === true, verdict === Verdict.keep ? run.steps?.awaited : undefined)
-    const stored = state.table.progress.get(send.row)
-    // Version 1 cannot record that the worker has dropped parts.
-    if (parts.length > 0 && firstPart > (stored?.attempt === attempt ? stored.next : 0)) proposer.upgrade()
     let facts: Facts<'progress'> | undefined
     for (let i = 0; i < parts.length; i++) {
       const { code, data, step, repeated } = parts[i]!
@@ -240,7 +225,7 @@ export class ReportHandler {
       proposer.add({ kind: 'progress', agent, id, sequence, attempt, worker: peer, position, facts, code, data })
     }
     if (outcome === undefined) return verdict
-    if (outcome.ok && stateful !== undefined) dispatcher.keys.succeeded(send.template, peer)
+    if (outcome.ok) dispatcher.keys.succeeded(send.template, peer)
     const unreached = state.table.steps.has(send.row) ? header.unreached?.find(([at]) => at === position) : undefined
     if (outcome.ok && unreached !== undefined) this.#noteUnreached(send, unreached[1])
     this.#end(send, outcome)
@@ -278,7 +263,7 @@ export class ReportHandler {
     // A job that could not store its request for a retry would meet the same stored error for good.
     const fits =
       hasRoom || (stored <= MAX_STEP_BYTES && unsaved.length === 1 && decodeStep(unsaved[0]!).details?.kind === 'retry')
-    if (!fits || state.version === 1) return Verdict.full
+    if (!fits) return Verdict.full
     const decoded = unsaved.map(decodeStep)
     if (bytes > 0) {
       send.announceSteps()
@@ -288,7 +273,6 @@ export class ReportHandler {
     const code = DataCode.bytes
     for (const [i, data] of unsaved.entries()) {
       const facts = withShownAttempt(send, factsOf(decoded[i]!))
-      if (decoded[i]!.details?.usage !== undefined && proposer.version > 3) proposer.upgrade(4)
       const index = proposer.add({
         kind: 'step',
         agent,
@@ -343,28 +327,15 @@ function factsOf(step: StoredStep): Facts<'step'> | undefined {
 }
 
 /** The usage of a call that has sent corrections equals its `granted`, so it changes nothing. */
-function reportOf({ key, name, value, details }: StoredStep, usage: StepUsage): Facts<'step'>['usage'] {
+function reportOf({ key, name, details }: StoredStep, usage: StepUsage): Facts<'step'>['usage'] {
   const unestimated = usage.used.filter(
     ([resource, amount]) => amount > 0 && amount <= MAX_AMOUNT && amountOf(usage.granted, resource) === 0
   )
-  // A worker of 0.4.0 gives no figure for most refusals, and its estimate would count.
-  const isRefused = details!.kind === 'error' && usage.grantedAt > 0 && isStoredRefusal(value)
-  const unused = isRefused ? usage.granted.map(([resource]) => [resource, 0] as const) : []
   return {
     ...usage,
     key,
-    ...(isRefused && { used: [...new Map([...unused, ...usage.used])].slice(0, 2 * MAX_RESOURCES) }),
     ...(details!.kind === 'value' && { state: 'returned' }),
     ...(unestimated.length > 0 && { stem: stemOf(name), unestimated: unestimated.slice(0, MAX_RESOURCES) })
-  }
-}
-
-/** A worker has written the bytes, so they may be anything. */
-function isStoredRefusal({ code, data }: StoredStep['value']): boolean {
-  try {
-    return data.length <= MAX_ERROR_BYTES && isRefusal(readData(data, code))
-  } catch {
-    return false
   }
 }
 

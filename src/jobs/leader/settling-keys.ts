@@ -3,7 +3,6 @@
 import { MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { sleep } from '../../base/deadline.ts'
-import { hasCode } from '../../delivery/failures.ts'
 import type { Term } from './term.ts'
 
 /** Most aborted steps end at once, so the first polls are quick. */
@@ -28,11 +27,11 @@ export class SettlingKeys {
     this.#term = term
   }
 
-  /** The worker may be executing a step of the job. A group of version 1 has no steps. */
+  /** The worker may be executing a step of the job. */
   hold(row: number, peer: string): void {
     const { table } = this.#term.state
     const [key, sequence] = [table.rows.key[row], table.rows.sequence[row]!]
-    if (!key || table.version === 1) return
+    if (!key) return
     const known = this.#workers.get(peer)
     const worker = known ?? { holds: new Map<number, Hold>(), poll: 0 }
     const hold = worker.holds.get(key) ?? { ...Promise.withResolvers<void>(), agent: table.flowOf(row).agent }
@@ -76,8 +75,8 @@ export class SettlingKeys {
           if (busy.has(key) || hold.poll === worker.poll) holds.set(key, hold)
           else hold.resolve()
         }
-      } catch (error) {
-        if (hasCode(error, 'ERR_UNSUPPORTED')) break
+      } catch {
+        // The worker is asked again until its lease ends.
       }
       if (holds.size === 0) break
       await sleep(clock, backoff(POLL.firstMs, worker.poll - 1, POLL.maxMs))

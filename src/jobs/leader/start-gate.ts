@@ -111,7 +111,7 @@ export class StartGate {
   /** The current attempt has started, or may have. */
   started(send: JobSend): void {
     const { sending, scheduler, proposer } = this.#components
-    const { template, id, isAlias, sequence, worker, wakes, attempts } = send
+    const { template, id, sequence, worker, wakes, attempts } = send
     send.isRecalled = false
     if (send.window !== undefined) send.leaveWindow(sending.links.iteration.monotonic - send.since)
     const recorded = scheduler.places.started(send.row)
@@ -119,7 +119,7 @@ export class StartGate {
     // A run that resumes after a wait continues its attempt.
     if (wakes?.[1] === attempts - 1) recorded()
     else {
-      const update = { agent: template.name, id, isAlias, sequence, attempt: attempts, worker }
+      const update = { agent: template.name, id, sequence, attempt: attempts, worker }
       proposer.onApplied(proposer.add({ kind: 'spent', ...update, ...NO_VALUE }), recorded)
     }
   }

@@ -3,7 +3,7 @@
 import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
-import { RECORD_OVERHEAD, STEP_VERSION } from '../../../protocols/replicated-jobs/constants.ts'
+import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { type AttemptError, decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type {
   Call,
@@ -16,10 +16,9 @@ import type {
   WireUnread
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/messages.ts'
-import { decodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { Status } from '../core/rows.ts'
 import { Steps } from '../core/steps.ts'
-import { STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { readUpdates } from './update-reader.ts'
@@ -40,20 +39,20 @@ export function jobContinues({ table }: JobState, row: number): boolean {
 }
 
 /**
- * Only the current attempt of a job may load its steps or submit its children. Returns the job's row. A caller of
- * version 3 gets `ERR_FENCED` in place of `ERR_ABORTED` if the job goes on elsewhere.
+ * Only the current attempt of a job may load its steps or submit its children. Returns the job's row. `movedCode`
+ * is the code of the error if the job goes on elsewhere.
  */
 export function checkAttempt(
   components: Dispatching,
   peer: string,
-  { agent, id, attempt, version = 2 }: Omit<Parent, 'sequence'> & { version?: number | undefined }
+  { agent, id, attempt }: Omit<Parent, 'sequence'>,
+  movedCode: 'ERR_FENCED' | 'ERR_ABORTED' = 'ERR_FENCED'
 ): number {
-  const { state, proposer, access, dispatcher } = components
+  const { state, access, dispatcher } = components
   if (!access.mayHost(peer, agent)) throw new MeshError('ERR_FORBIDDEN', `${peer} may not host agent "${agent}".`)
-  proposer.requireUpgrade(STEP_CALLS)
   const row = state.table.find(agent, id)
   if (state.table.isQueued(row) && dispatcher.get(row)?.accepts(peer, attempt) !== false) return row
-  const code = version > 2 && jobContinues(state, row) ? 'ERR_FENCED' : 'ERR_ABORTED'
+  const code = jobContinues(state, row) ? movedCode : 'ERR_ABORTED'
   throw new MeshError(code, `Job "${id}" was cancelled, or another worker has it now.`)
 }
 
@@ -64,13 +63,10 @@ export async function loadSteps(
   call: Extract<Call, { op: 'steps' }>
 ): Promise<StepsReply> {
   const { state, proposer, scheduler, access, confirm } = components
-  const { agent, from, version = 2 } = call
-  const mayHost = access.mayHost(peer, agent)
-  if (mayHost) proposer.requireUpgrade(STEP_CALLS)
-  const upgrades = mayHost && proposer.upgrade(Math.min(version, STEP_VERSION)) > state.version
+  const { agent, from } = call
   // The previous attempt may have steps on their way into the log.
-  await Promise.all([upgrades ? proposer.tick() : proposer.committed, confirm()])
-  if (mayHost && version > 2) await checkUnstored(state, call)
+  await Promise.all([proposer.committed, confirm()])
+  if (access.mayHost(peer, agent)) await checkUnstored(state, call)
   const row = checkAttempt(components, peer, call)
   const isFull = !state.table.undoing.has(row) && !proposer.hasRoomForSteps(agent, RECORD_OVERHEAD)
   const { count: notified = 0, unread } = state.table.inboxes.get(row) ?? {}
@@ -83,17 +79,15 @@ export async function loadSteps(
     bytes,
     count,
     isFull,
-    version: state.version,
     hasBudget: state.table.usage.hasBudget(row) || state.table.spending.limitedReports(row).length > 0,
-    takesCorrections: proposer.version > 3,
     isLimited: scheduler.isLimited(row),
-    ...(state.table.undoing.has(row) && { isUndoing: true }),
+    isUndoing: state.table.undoing.has(row),
     steps: [] as Uint8Array[]
   }
   let size = 0
   for await (const found of readUpdates(state, steps, from, Math.min(count, from + REPLY_STEPS))) {
     if (found instanceof MeshError) throw found
-    const data = found === undefined ? EMPTY : version > 2 ? found.update.data : withoutDetails(found.update.data)
+    const data = found === undefined ? EMPTY : found.update.data
     // A view would keep its page in memory.
     reply.steps.push(new Uint8Array(data))
     size += reply.steps.at(-1)!.length

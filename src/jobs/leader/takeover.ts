@@ -28,11 +28,8 @@ export async function takeOver(
     if (known.worker !== from) return { holder: known.worker }
     const send = dispatcher.adopt(known, peer, known.attempts)
     const { time, attempts: attempt, template, draft } = send
-    // From now on only the new holder counts the attempt's calls. A group below version 3 has no usage.
-    if (state.version > 2 && proposer.version > 3) {
-      proposer.upgrade(4)
-      proposer.add({ kind: 'counted', agent, id, sequence: send.sequence, attempt, worker: peer, ...NO_VALUE })
-    }
+    // From now on only the new holder counts the attempt's calls.
+    proposer.add({ kind: 'counted', agent, id, sequence: send.sequence, attempt, worker: peer, ...NO_VALUE })
     const run = { time, attempt, attributes: encodeAttributes(template.attributes), lease: send.portable![1] }
     dispatcher.record(send, 'running')
     const { wakes, redoneAt, retryAt } = send
@@ -44,7 +41,7 @@ export async function takeOver(
   // The former holder's last parts have been committed by now.
   const progress = table.progress.get(row)
   const nextPart = progress?.attempt === reply.run.attempt ? progress.next : 0
-  const parts = state.version > 2 ? await latestParts(state, row, nextPart) : []
+  const parts = await latestParts(state, row, nextPart)
   const usesSteps =
     table.steps.has(row) || table.usage.estimates.has(row) || parts.some(({ step }) => step !== undefined)
   return { ...reply, run: { ...reply.run, nextPart, parts: usesSteps ? parts : undefined } }

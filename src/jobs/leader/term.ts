@@ -1,7 +1,7 @@
 /** What the parts of the jobs group's leader share. */
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import type { Call, CommandLimits } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, ConfiguredLimits } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { CallChannel } from '../../consensus/paged/call-channel.ts'
 import type { PagedTerm } from '../../consensus/paged/paged-replica.ts'
@@ -19,7 +19,7 @@ export interface LeaderComponents {
   readonly channel: CallChannel<Call>
   readonly access: JobAccess
   readonly decoding: DecodeLimit
-  readonly commandLimits: CommandLimits
+  readonly commandLimits: ConfiguredLimits
   emit(event: JobEvent | JobsWaitingEvent): void
 }
 

@@ -1,12 +1,5 @@
 /** Tracks which workers may hold jobs, so that a new leader knows whose reports to wait for. */
 
-import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import {
-  JOB_RETRY_AT_FEATURE,
-  JOB_UNITS_FEATURE,
-  JOB_WAITS_FEATURE,
-  REPLICATED_JOBS_FEATURE
-} from '../../../protocols/replicated-jobs/constants.ts'
 import type { Term } from './term.ts'
 
 /** How often silent workers are asked again. */
@@ -14,7 +7,10 @@ const RESYNC_MS = 250
 /** How often workers that have left and hold no job are taken off the roster. */
 const SWEEP_MS = 1_000
 
-/** Invariant: a worker that reports its runs is on the committed roster before it is sent a job. */
+/**
+ * Invariant: a node of the mesh is on the committed roster before it is sent a job. An external host, such as an Erlang
+ * node, sends no reports and is never on it.
+ */
 export class WorkerRoster {
   /** When this leadership began, in monotonic ms. */
   readonly since: number
@@ -24,7 +20,7 @@ export class WorkerRoster {
   readonly silent: Map<string, number> = new Map()
   readonly #asking = new Set<string>()
   /** Changes that are not committed yet, by agent and peer. */
-  readonly #joining = new Map<string, Promise<boolean>>()
+  readonly #joining = new Map<string, Promise<unknown>>()
   readonly #leaving = new Set<string>()
   #askedAt = Number.NEGATIVE_INFINITY
   #sweptAt: number
@@ -73,49 +69,18 @@ export class WorkerRoster {
     return this.#components.state.table.workers.get(agent)?.has(peer) === true
   }
 
-  /** Prepares to send a job to the worker. Returns whether it reports its runs. Rejects with `ERR_LINK_CLOSED`. */
-  enlist(agent: string, peer: string): boolean | Promise<boolean> {
+  /** Prepares to send a job to the worker. Returns a promise unless that may happen at once. */
+  enlist(agent: string, peer: string): Promise<unknown> | undefined {
+    const { sending, proposer } = this.#components
     const key = this.#leaving.size + this.#joining.size === 0 ? '' : `${peer} ${agent}`
     const joining = this.#joining.get(key)
     if (joining !== undefined) return joining
-    const capable = this.#isCapable(peer)
-    if (capable === false || (capable && this.reports(agent, peer) && !this.#leaving.has(key))) return capable
-    const joined = this.#join(agent, peer).finally(() => this.#joining.delete(`${peer} ${agent}`))
+    if ((this.reports(agent, peer) && !this.#leaving.has(key)) || sending.foreign.at(peer) !== undefined)
+      return undefined
+    proposer.add({ kind: 'worker', agent, peer, present: true })
+    const joined = proposer.committed.finally(() => this.#joining.delete(`${peer} ${agent}`))
     this.#joining.set(`${peer} ${agent}`, joined)
     return joined
-  }
-
-  /** Whether an enlisted worker can resume and undo jobs. */
-  resumes(peer: string): boolean {
-    return this.#isCapable(peer, JOB_WAITS_FEATURE) === true
-  }
-
-  /** Whether the worker may get a job during its retry delay, as far as this node knows. */
-  holdsRetries(peer: string): boolean {
-    return this.#isCapable(peer, JOB_RETRY_AT_FEATURE) !== false
-  }
-
-  /** Whether the worker can replay a job with units. Undefined until its hello is known. */
-  replaysUnits(peer: string): boolean | undefined {
-    return this.#isCapable(peer, JOB_UNITS_FEATURE)
-  }
-
-  /** Undefined until the peer's hello is known. */
-  #isCapable(peer: string, feature: string = REPLICATED_JOBS_FEATURE): boolean | undefined {
-    const { self, links, foreign } = this.#components.sending
-    if (peer === self || foreign.at(peer) !== undefined) return peer === self
-    const hello = links.helloOf(peer)
-    return hello && Array.isArray(hello.features) && hello.features.includes(feature)
-  }
-
-  async #join(agent: string, peer: string): Promise<boolean> {
-    const { sending, proposer } = this.#components
-    if (this.#isCapable(peer) === undefined)
-      await sending.pointToPoint.ready(sending.links.to(peer, PROTOCOL, 'normal'))
-    if (this.#isCapable(peer) !== true) return false
-    proposer.add({ kind: 'worker', agent, peer, present: true })
-    await proposer.committed
-    return true
   }
 
   /** `holders` lists the agent and worker of each job that a worker holds. */

@@ -21,13 +21,10 @@ export interface LimitsReply {
 
 /** Resolves with whether the call has changed anything. */
 export async function setLimit(parts: Serving, peer: string, call: CallOf<'limit'>): Promise<boolean> {
-  const { state, access, proposer, scheduler, dispatcher, feeder, confirm, emit } = parts
+  const { access, proposer, scheduler, dispatcher, feeder, emit } = parts
   const selector = checkSelector(selectorOf(call))
   const settings = call.settings && checkSettings(selector, call.settings)
   const owner = access.pauser(peer, call, selector.agent ?? CONTROL_PLANE, 'A limit')
-  // Without limits the group may still be of an earlier version, which keeps a rollback open.
-  if (settings === undefined && state.table.limits.size === 0) return confirm().then(() => false)
-  proposer.requireWaits('A limit')
   const index = proposer.add({ kind: 'limit', limit: { ...selector, settings, owner } })
   const result = (await proposer.committed).results[index]
   if (result === LimitResult.full)
@@ -50,7 +47,6 @@ export async function liftHolds(parts: Serving, peer: string, call: CallOf<'lift
   const selector = checkHoldSelector(selectorOf(call))
   const by = access.pauser(peer, call, selector.agent ?? CONTROL_PLANE, 'A hold')
   if (state.table.limits.holds.active(clock.now()).length === 0) return confirm().then(() => false)
-  proposer.requireCorrections('Lifting a hold')
   const withShared = !access.hasRules || access.mayPause(peer, call, CONTROL_PLANE)
   const index = proposer.add({ kind: 'lift', selector: { ...selector, withShared } })
   const isLifted = (await proposer.committed).results[index] === 1

@@ -45,9 +45,8 @@ export class Quotas {
     const { clock, state, proposer, dispatcher } = this.#components
     const { agent, id, attempt, key, nonce } = call
     const { table } = state
-    const row = checkAttempt(this.#components, peer, { ...call, version: 3 })
+    const row = checkAttempt(this.#components, peer, call)
     const now = Math.floor(clock.now())
-    proposer.requireWaits('A step with "uses"')
     const spend = async (asked: Estimate): Promise<number | undefined> => {
       const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer }
       const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, facts: { estimate: asked } })
@@ -79,9 +78,9 @@ export class Quotas {
     return granted(table.usage.estimates.get(row)?.get(key) ?? { ...estimate, at: now })
   }
 
-  /** Adds guesses for the limited resources that such a step has reported before. A group of version 3 takes none. */
+  /** Adds guesses for the limited resources that such a step has reported before. */
   #estimateOf(row: number, { key, nonce, uses, isNested, guesses = [], provider, stem }: CallOf<'acquire'>): Estimate {
-    const { state, proposer } = this.#components
+    const { state } = this.#components
     const own = { key, nonce, uses, ...(isNested && { isNested }) }
     const { usage, spending } = state.table
     const bounded = ([resource, reserved, assumed]: Guess): Guess => [
@@ -92,8 +91,7 @@ export class Quotas {
     const learned = spending.limitedReports(row, stem).map(([resource, amount]): Guess => [resource, amount, 0])
     const all = [...guesses.map(bounded), ...learned]
     const resources = [...uses, ...all].map(([resource]) => resource)
-    if (resources.length === 0 || proposer.version < 4) return own
-    proposer.upgrade(4)
+    if (resources.length === 0) return own
     const added = all
       .filter(([resource], i) => resources.indexOf(resource) === uses.length + i)
       .slice(0, MAX_RESOURCES - uses.length)

@@ -39,7 +39,7 @@ export class JobReplica extends PagedReplica<Call, JobState, JobProposer, Leader
     this.#backfill?.stop()
     this.#backfill = new PrefixBackfill({ clock: this.#clock, table, pages, prefixes })
     // A quiet group may take no snapshot before its next restart, which would then read the pages again.
-    if (await this.#backfill.run()) await replica.snapshot().catch(() => {})
+    if (await this.#backfill.run()) await this.state.upgraded.then(() => replica.snapshot()).catch(() => {})
   }
 
   override stop(): void {

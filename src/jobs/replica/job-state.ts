@@ -4,11 +4,12 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import { COMMAND_VERSION, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { Command, StateUpdate, SubmittedJob } from '../../../protocols/replicated-jobs/messages.ts'
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
+import type { ApplyContext, Outcome } from '../../consensus/replica/types.ts'
 import { ALIAS_PREFIX, aliasOf } from '../core/id-index.ts'
 import { type AgentUsage, JobTable } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
@@ -53,17 +54,48 @@ const FORMAT: PageFormat<Command> = {
   overhead: ({ items }) => ITEM_BYTES * (items.length + 1)
 }
 
-/** Applies commands to the job table, and reads jobs from their pages. */
+/**
+ * Applies commands to the job table, and reads jobs from their pages.
+ *
+ * Only a current table has a snapshot format. An upgraded copy of an older table would apply the rest of its log by other
+ * rules than the other replicas. Such a state therefore takes no snapshot until the first command of a current leader is
+ * applied. It keeps its stored snapshot meanwhile, and a leader sends that one as it is.
+ */
 export class JobState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new JobTable()
   prefixes: PrefixIndex = (this.table.prefixes = new PrefixIndex())
   /** Called when `table` has been replaced. */
   onRestored: () => void = () => {}
+  readonly #upgraded = Promise.withResolvers<void>()
 
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
     this.table.onReleased = this.#release
+    this.#gateSnapshots()
+  }
+
+  /** Resolves once the state can take a snapshot. */
+  get upgraded(): Promise<void> {
+    return this.#upgraded.promise
+  }
+
+  #gateSnapshots(): void {
+    if (this.table.isCurrent) this.#upgraded.resolve()
+    else this.boundary = 0
+  }
+
+  override apply(data: Uint8Array, at: ApplyContext): Outcome {
+    const wasCurrent = this.table.isCurrent
+    const outcome = super.apply(data, at)
+    if (!wasCurrent) this.#gateSnapshots()
+    return outcome
+  }
+
+  /** The snapshot of a recovery replaces the state and the log of every replica, so it can change the version. */
+  recover(): void {
+    if (!this.table.isCurrent) this.table.upgrade(COMMAND_VERSION, this.table.spending.time)
+    this.#gateSnapshots()
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
@@ -82,10 +114,6 @@ export class JobState extends PagedState<Command> {
     return this.pinnedBytes + bytes - UNSTORED_BYTES * (size - ids)
   }
 
-  get version(): number {
-    return this.table.version
-  }
-
   protected execute(command: Command, index: number): Uint8Array {
     return this.table.apply(command, index)
   }
@@ -102,7 +130,7 @@ export class JobState extends PagedState<Command> {
     return this.table.observer !== undefined && this.table.backlog < SHORT_BACKLOG
   }
 
-  /** The prefix index follows the checksums, where earlier releases discard it. It never makes a snapshot too large. */
+  /** The prefix index follows the checksums. It never makes a snapshot too large. */
   protected encodeSnapshot(fragments: readonly Uint8Array[]): Uint8Array {
     const { table } = this
     const indexed = encodeTable({ table, fragments: [...fragments, this.prefixes.encode()] })
@@ -119,6 +147,7 @@ export class JobState extends PagedState<Command> {
 
   override restore(bytes: Uint8Array): void {
     super.restore(bytes)
+    this.#gateSnapshots()
     this.onRestored()
   }
 

@@ -33,7 +33,7 @@ export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Ar
     out.number(positions[row]!).number(estimates.size)
     for (const { key, nonce, at, attempt, uses, ...more } of estimates.values()) {
       AMOUNTS.write(out.text(key).number(nonce).number(at).number(attempt), uses)
-      if (table.version > 3) out.bytes(pack(GRANT.encode(more)))
+      out.bytes(pack(GRANT.encode(more)))
     }
   }
   out.number(limits.scopes.size)
@@ -49,7 +49,6 @@ export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Ar
   out.number(limits.holds.all.size)
   for (const hold of limits.holds.all.values()) {
     out.text(scopeKey(hold)).number(hold.until)
-    if (table.version < 4) continue
     out.text(hold.provider).text(hold.tenant).number(hold.since).number(hold.probeAt).number(hold.jobs.length)
     for (const { row, sequence, until } of hold.jobs)
       out
@@ -57,7 +56,7 @@ export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Ar
         .number(sequence)
         .number(until)
   }
-  if (table.version > 3) writeSpending(out, table)
+  writeSpending(out, table)
 }
 
 function writeSpending(out: ByteWriter, { limits, spending }: JobTable): void {

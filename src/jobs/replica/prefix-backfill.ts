@@ -1,4 +1,4 @@
-/** Completes the prefix index after a snapshot without one, such as that of an earlier release. */
+/** Completes the prefix index after a snapshot without one, such as one of 0.4.0 or earlier. */
 
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import type { Command, SubmittedJob } from '../../../protocols/replicated-jobs/messages.ts'

@@ -34,13 +34,15 @@ const HAS_KEY = 16
 /**
  * Layout, in varints: version, sequence number, fragments, workers, flows, the rows in order of submission, the order
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
- * owner is its position among the owners so far, followed by its name if it is new. Version 2
- * continues with the steps, the parent of each child, and the pauses. Version 3 continues with the inboxes, and with one
- * number for each job that is parked, is being undone, or has steps to undo. `writeLimits` ends it.
+ * owner is its position among the owners so far, followed by its name if it is new. A snapshot of version 1 ends
+ * there. The steps, the parent of each child, and the pauses follow, and end one of version 2. Then come the inboxes, and
+ * one number for each job that is parked, is being undone, or has steps to undo. `writeLimits` writes the rest.
  */
 export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint8Array {
+  if (!table.isCurrent)
+    throw new RangeError(`A job table of version ${table.version} must be upgraded before its snapshot.`)
   const { rows } = table
-  const out = new ByteWriter(ROW_BYTES * rows.size + 1_024).number(table.version).number(table.sequence)
+  const out = new ByteWriter(ROW_BYTES * rows.size + 1_024).number(COMMAND_VERSION).number(table.sequence)
   out.number(fragments.length)
   for (const fragment of fragments) out.bytes(fragment)
   out.number(table.workers.size)
@@ -77,7 +79,6 @@ export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint
   }
   out.number(table.schedules.size)
   for (const schedule of table.schedules.values()) writeSchedule(out, schedule)
-  if (table.version === 1) return out.view()
   out.number(table.steps.size)
   for (const [row, { generation, writer, bytes, pages, items }] of table.steps) {
     out.number(positions[row]!).number(generation).number(writer).number(bytes).number(pages.length)
@@ -88,7 +89,6 @@ export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint
   out.number(table.pauses.size)
   for (const { agent, type, owner, since } of table.pauses.values())
     out.text(agent).text(type).text(owner).number(since)
-  if (table.version === 2) return out.view()
   writeWaits(out, table, positions)
   writeLimits(out, table, positions)
   return out.view()

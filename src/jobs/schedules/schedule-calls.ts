@@ -20,7 +20,7 @@ import type { Ticker } from './ticker.ts'
 
 type WireSchedule = Omit<ScheduleRecord, 'data'> & { readonly data?: Value }
 
-const PAGE_RECORDS = { schedules: 200, definitions: 32 }
+const PAGE_RECORDS = { plain: 200, withData: 32 }
 
 type ScheduleCallsComponents = Dispatching & { intake: Intake; ticker: Ticker }
 
@@ -110,13 +110,13 @@ export class ScheduleCalls {
   }
 
   /** Call within `Queries.scan`. */
-  list(peer: string, { op, after, ...actor }: CallOf<'schedules' | 'definitions'>): SchedulesReply {
+  list(peer: string, { after, data = false, ...actor }: CallOf<'schedules'>): SchedulesReply {
     const { state, access } = this.#components
     const mayRead = access.reader(peer, actor)
     const found = [...state.table.schedules.values()]
       .filter(({ name, definition }) => (after === undefined || name > after) && isReadable(definition, mayRead))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-    const records = found.slice(0, PAGE_RECORDS[op]).map((one) => recordOf(one, op === 'definitions'))
+    const records = found.slice(0, data ? PAGE_RECORDS.withData : PAGE_RECORDS.plain).map((one) => recordOf(one, data))
     return { records, more: found.length > records.length }
   }
 

@@ -91,8 +91,6 @@ export interface RunHost extends Worker<JobRun> {
   /** The run has parts that are not committed. */
   progressed(run: JobRun): void
   readonly isStopping: boolean
-  /** The leader lets other nodes take over portable runs. */
-  readonly keepsPortables: boolean
   readonly messageBytes: number
   /** Resolves once the leader has committed that this worker has the job, or the run is `cancelled`. */
   claim(run: JobRun): Promise<void>
@@ -141,8 +139,6 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   readonly position = undefined
   readonly bounded = true
   readonly orphaned = false
-  readonly returnable = true
-  readonly interruptible = true
   phase: RunReport['phase'] = 'queued'
   outcome: RunOutcome | undefined
   /** The parts that are not committed yet, and the number of the first. */
@@ -540,7 +536,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
       this.portable = [portable[0], ms]
     }
     const nextPart = (): number => this.firstPart + this.parts.length - this.#repeatedParts
-    return { nextPart, mayMove: () => this.#host.keepsPortables, setLease, stored, ended }
+    return { nextPart, setLease, stored, ended }
   }
 
   /** A portable run moves with its steps in flight, so only the stop of its outside worker ends it. */
@@ -730,8 +726,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
 
   refuse(reason: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
     // Without a report of its end, the run waits for another gateway.
-    if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
-      this.dropped ||= this.#host.isStopping && this.#host.keepsPortables
+    if (reason === INTERRUPTED && this.phase === 'running' && this.portable) this.dropped ||= this.#host.isStopping
     const again = (): void => this.refuse(reason, delay, thrown, advice)
     const end = { how: endOf(reason, thrown), error: reason, isTransient: advice?.transient }
     if (this.isParked && !isCut(end)) return void this.#hold(again)

@@ -4,7 +4,7 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { msOf } from '../../../protocols/envelope/message/iso-time.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
-import { STEP_VERSION, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AcquireReply } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
   BlockedRun,
@@ -35,7 +35,6 @@ import type { RunWarning } from '../core/run/events.ts'
 import { NO_ROOM } from '../core/run/journal.ts'
 import type { RunEnvironment } from '../core/run/ports.ts'
 import type { JobEvent } from '../events.ts'
-import { needsNewLeader, STEP_CALLS } from '../records.ts'
 import { timeOf } from '../values.ts'
 import { Claims } from './claims.ts'
 import { CommitRecords, runKey } from './commit-records.ts'
@@ -116,11 +115,7 @@ export class JobWorker implements RunHost {
     this.random = components.random
     this.environment = runEnvironment(clock, this.random, this.messageBytes)
     this.records = new CommitRecords(store)
-    this.parked = new ParkedRuns({
-      clock,
-      client,
-      refused: (run) => this.warn(run, { kind: 'job-parking-unsafe', reason: 'old-leader' })
-    })
+    this.parked = new ParkedRuns({ clock, client })
     this.#claims = new Claims(
       clock,
       (run) => this.#reporter.report(run),
@@ -270,7 +265,6 @@ export class JobWorker implements RunHost {
     if (former instanceof JobRun && former.phase === 'ended') former.answer(false)
     else if (former instanceof JobRun) this.#drop(former)
     this.#runs.set(run.key, run)
-    this.#reporter.keepsPortables = true
     this.#reporter.keepLeases()
     inbox.serve(new JobCall(run, clock))
     return reply.holder
@@ -486,10 +480,6 @@ export class JobWorker implements RunHost {
     return this.#components.handling.stopped
   }
 
-  get keepsPortables(): boolean {
-    return this.#reporter.keepsPortables
-  }
-
   mayLeave({ agent }: JobRun): boolean {
     return this.#components.registry.first(agent)?.usesLocalState?.() === false
   }
@@ -506,13 +496,9 @@ export class JobWorker implements RunHost {
 
   async readSteps(run: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
     const { agent, id, attempt } = run
-    const reply = await this.#read<StepsReply>(
-      run,
-      { op: 'steps', agent, id, attempt, from, version: STEP_VERSION },
-      signal
-    )
+    const reply = await this.#read<StepsReply>(run, { op: 'steps', agent, id, attempt, from }, signal)
     // Until the leader has loaded a job for its undo, it cannot tell which attempt is current.
-    if (reply.isUndoing !== true || run.isUndo) return reply
+    if (!reply.isUndoing || run.isUndo) return reply
     if (!signal.aborted) this.#drop(run, false)
     throw new MeshError('ERR_ABORTED', `Job "${id}" has ended, and is being undone.`)
   }
@@ -532,7 +518,7 @@ export class JobWorker implements RunHost {
     return reply.catch((error: MeshError) => {
       const isOver = error.code === 'ERR_ABORTED' || error.code === 'ERR_FENCED'
       if (isOver && !signal.aborted) this.#drop(run, error.code === 'ERR_FENCED')
-      return needsNewLeader(STEP_CALLS)(error)
+      throw error
     })
   }
 

@@ -1,7 +1,6 @@
 /** Keeps the handlers of parked jobs alive, and wakes a job whose handler turns out not to be blocked. */
 
 import { getHeapStatistics } from 'node:v8'
-import { propertyOf } from '../../../protocols/errors.ts'
 import type { Call, WakeReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { BoundedMap, FairMap } from '../../base/core/collections/bounded-map.ts'
 import { sleep } from '../../base/deadline.ts'
@@ -31,11 +30,9 @@ export interface ParkedRun extends RunAddress {
   discard(isEnded?: boolean): void
 }
 
-export interface ParkedRunsComponents<Run> {
+export interface ParkedRunsComponents {
   readonly clock: Clock
   readonly client: LeaderClient<Call>
-  /** The leader cannot wake the job. */
-  refused(run: Run): void
 }
 
 interface Kept<Run> {
@@ -52,7 +49,7 @@ interface Kept<Run> {
  * discarded there, or the job could repeat that forever.
  */
 export class ParkedRuns<Run extends ParkedRun> {
-  readonly #components: ParkedRunsComponents<Run>
+  readonly #components: ParkedRunsComponents
   readonly #kept = new Map<string, Kept<Run>>()
   readonly #evictable = new FairMap<string, string>(Number.POSITIVE_INFINITY, (group) => group)
   /** The number of steps that each pinned job had. */
@@ -60,7 +57,7 @@ export class ParkedRuns<Run extends ParkedRun> {
   #bytes = 0
   #isStopped = false
 
-  constructor(components: ParkedRunsComponents<Run>) {
+  constructor(components: ParkedRunsComponents) {
     this.#components = components
   }
 
@@ -103,7 +100,7 @@ export class ParkedRuns<Run extends ParkedRun> {
 
   /** Asks the leader for the job. While the handler is kept it asks again, in case it misses the job's end or move. */
   async wake(run: Run): Promise<void> {
-    const { client, clock, refused } = this.#components
+    const { client, clock } = this.#components
     const { key, agent, id, time, attempt } = run
     const isWanted = (): boolean => !this.#isStopped && run.attempt === attempt
     if (run.isParked) this.#evictable.delete(key)
@@ -111,12 +108,10 @@ export class ParkedRuns<Run extends ParkedRun> {
     // The leader must have the report that parks the job.
     await run.whenAnswered()
     for (let ms = WAKE_MS; isWanted(); ms = Math.min(2 * ms, MAX_WAKE_MS)) {
-      try {
-        const reply = await client.call<WakeReply | undefined>({ op: 'wake', agent, id, time, attempt }, { isWanted })
-        if (isWanted() && reply !== undefined && reply.status !== 'woken') run.discard(reply.status === 'ended')
-      } catch (error) {
-        if (propertyOf(error, 'code') !== 'ERR_STOPPED' && ms === WAKE_MS && isWanted()) refused(run)
-      }
+      const reply = await client
+        .call<WakeReply>({ op: 'wake', agent, id, time, attempt }, { isWanted })
+        .catch(() => undefined)
+      if (isWanted() && reply !== undefined && reply.status !== 'woken') run.discard(reply.status === 'ended')
       if (!run.isParked) return
       await sleep(clock, ms)
     }

@@ -72,8 +72,6 @@ interface Report<R> {
 export class Reporter<R extends ReportedRun> {
   /** The latest leadership known. Jobs of earlier ones are returned, because their leader may have a successor. */
   leadershipIndex = 0
-  /** The leader's last answer about a portable run has shown that it records them. */
-  keepsPortables = false
   readonly #components: ReporterComponents<R>
   #due = new Set<R>()
   /** The runs that have just started. */
@@ -88,11 +86,10 @@ export class Reporter<R extends ReportedRun> {
   #small: Report<R> | undefined
   #large: Report<R> | undefined
   /**
-   * Whether the leader takes large reports. Undefined until it has answered a small one since the last failure. That
-   * answer also shows that no earlier report can still take effect.
+   * The current leader has answered a small report since the last failure, so no earlier report can still take effect.
+   * Large reports wait for that.
    */
-  #takesLarge: boolean | undefined
-  #takesAllNames = false
+  #maySendLarge = false
   /** The limit of a large report that has only small values. */
   #lightBytes = REPORT_BYTES
   #wasHeavy = false
@@ -119,7 +116,7 @@ export class Reporter<R extends ReportedRun> {
   /** The leader with this index must hear of every run. */
   resync(leadershipIndex: number): void {
     if (leadershipIndex === this.leadershipIndex && this.#unknown !== undefined) return
-    if (leadershipIndex !== this.leadershipIndex) this.#takesLarge = undefined
+    if (leadershipIndex !== this.leadershipIndex) this.#maySendLarge = false
     this.leadershipIndex = leadershipIndex
     this.#unknown = new Set(this.#components.runs())
     for (const run of this.#unknown) this.#due.add(run)
@@ -195,7 +192,7 @@ export class Reporter<R extends ReportedRun> {
 
   #sendDue(): void {
     if (this.#stopped) return
-    if (this.#large === undefined && this.#takesLarge) {
+    if (this.#large === undefined && this.#maySendLarge) {
       this.#large = this.#takeLarge()
       if (this.#large !== undefined) this.#large.delivered = this.#deliver(this.#large)
     }
@@ -221,7 +218,7 @@ export class Reporter<R extends ReportedRun> {
     }
     if (isAnswered) this.#failures = this.#unansweredMs = 0
     else {
-      this.#takesLarge &&= undefined
+      this.#maySendLarge = false
       this.#due = new Set([...runs.keys(), ...this.#due])
       // Without runs there is nothing to lose, and a leader that waits for this worker asks again.
       if (runs.size === 0 && this.#failures > 0) [this.#unknown, this.#probing] = [undefined, false]
@@ -262,8 +259,8 @@ export class Reporter<R extends ReportedRun> {
   /** Undefined if there is nothing to tell. */
   #takeSmall(): Report<R> | undefined {
     const report = emptyReport<R>(false, REPORT_BYTES)
-    const renews = this.#renews || this.#takesLarge === undefined
-    let room = this.#takesLarge === false ? Number.POSITIVE_INFINITY : SMALL_BYTES
+    const renews = this.#renews || !this.#maySendLarge
+    let room = SMALL_BYTES
     for (const run of this.#due) {
       if (isFull(report)) break
       const bytes = valueBytes(run)
@@ -284,11 +281,10 @@ export class Reporter<R extends ReportedRun> {
     if (!isWanted || !isRenewal) this.#due.delete(run)
     if (!isWanted) this.#unknown?.delete(run)
     else {
-      if (isRenewal || (this.#takesLarge && awaitsSteps(run))) report.renewals.add(run)
+      if (isRenewal || (this.#maySendLarge && awaitsSteps(run))) report.renewals.add(run)
       // Readers get a run's output only after its whole report, so each run adds a limited amount.
       const maxBytes = Math.min(report.maxBytes, report.bytes + REPORT_BYTES)
-      const takesAllNames = this.#takesLarge === true && this.#takesAllNames && !isRenewal
-      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : maxBytes, takesAllNames))
+      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : maxBytes, isRenewal))
     }
   }
 
@@ -314,7 +310,6 @@ export class Reporter<R extends ReportedRun> {
       epoch: leadershipIndex,
       serial,
       complete,
-      recalls: true,
       portables,
       ...(corrections && { corrections }),
       ...(unreached.length > 0 && { unreached }),
@@ -324,8 +319,7 @@ export class Reporter<R extends ReportedRun> {
       ...describe(reported)
     }
     // The bulk lane may be busy with this node's other calls.
-    const lane = this.#takesLarge === false ? undefined : 'normal'
-    const options = isLarge ? undefined : ({ lane, progress: this.#progress } as const)
+    const options = isLarge ? undefined : ({ lane: 'normal', progress: this.#progress } as const)
     const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs), options)) as ReportReply
     this.#probing = false
     this.#serial = Math.max(this.#serial, reply.serial)
@@ -334,12 +328,10 @@ export class Reporter<R extends ReportedRun> {
     if (reply.verdicts === undefined) return false
     if (corrections !== undefined) this.#components.corrections.confirmed(corrections)
     if (!isLarge) {
-      if (reply.epoch === this.leadershipIndex) this.#takesLarge = reply.takesLarge === true
-      this.#takesAllNames = reply.takesAllNames === true
+      if (reply.epoch === this.leadershipIndex) this.#maySendLarge = true
       this.#progress = new CallProgress()
       this.#progress.movedAt = clock.monotonic()
     }
-    if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
     for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.send({ kind: 'notified', count })
     for (const [position, isGranted] of reply.places ?? [])
@@ -381,7 +373,7 @@ function awaitsSteps({ phase, steps, parts, portable }: ReportedRun): boolean {
 function valueBytes({ outcome, parts, steps }: ReportedRun): number {
   const unsaved = steps?.journal.unsaved ?? NO_STEPS
   let bytes = outcome?.ok ? outcome.result.data.length : 0
-  // A large report waits until it is known what the leader takes, so a job is never parked with too few names.
+  // The long lists of a job that parks count as a large value.
   if (outcome?.ok === false && hasManyNames(steps?.machine.awaited)) bytes += SMALL_BYTES + 1
   for (let i = 0; i < unsaved.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += unsaved[i]!.length
   for (let i = 0; i < parts.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += parts[i]!.data.length
@@ -389,7 +381,7 @@ function valueBytes({ outcome, parts, steps }: ReportedRun): number {
 }
 
 /** Describes the run, with as many of its values as begin below `maxBytes` of the report, and counts them there. */
-function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number, takesAllNames: boolean): RunReport {
+function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number, isRenewal: boolean): RunReport {
   const journal = run.steps?.journal
   const { unsaved = NO_STEPS, first = 0 } = journal ?? {}
   let { bytes, parts } = report
@@ -400,13 +392,12 @@ function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number, ta
   let count = 0
   for (; count < run.parts.length && bytes < maxBytes && parts < report.maxParts; count++, parts++)
     bytes += run.parts[count]!.data.length + (run.parts[count]!.step?.length ?? 0)
-  const labelsParts = count > 0 && journal?.keepsDetails === true
+  const labelsParts = count > 0 && journal?.isLoaded === true
   // The outcome follows the last step and part, and never shares a report with a large one.
   const isWhole = steps + count === unsaved.length + run.parts.length && bytes < maxBytes
   const { isWaiting = false, machine } = run.steps ?? {}
   const [all, place] = [machine?.awaited, machine?.residency.place]
-  const awaited =
-    all && (takesAllNames ? firstNames(all, MAX_AWAITED_LIST.count, MAX_AWAITED_LIST.bytes) : firstNames(all))
+  const awaited = all && (isRenewal ? firstNames(all) : firstNames(all, MAX_AWAITED_LIST.count, MAX_AWAITED_LIST.bytes))
   bytes += nameBytes(awaited)
   const { agent, id, time, attempt, phase, firstPart, portable } = run
   const outcome = isWhole ? run.outcome : undefined

@@ -610,7 +610,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     // The guesses come from the user's code, which must not run between the effects of one event.
     await NOW
     try {
-      const guesses = this.machine.run.sendsCorrections ? model?.guesses() : undefined
+      const guesses = model?.guesses()
       const request = { key, nonce, uses, isNested, guesses, provider: model?.provider, stem: stemOf(spec.ownName) }
       const reply = await this.#worker.acquire(this.#attempt, request, controller.signal)
       const estimated = [...uses, ...(guesses ?? [])].map(([resource]) => resource)
@@ -627,9 +627,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   #meterFor({ key, spec }: LiveCall, granted: Amounts, grantedAt: number, estimated: readonly string[]): StepMeter {
     const { agent, id, attempt, adapter } = this.#attempt
     const address = { agent, id, sequence: this.#sequence, ...(adapter.mayChangeNode && { portable: attempt }) }
-    const corrections = this.machine.run.sendsCorrections ? this.#worker.corrections : undefined
     const call = { key, granted, grantedAt, estimated, provider: spec.model?.provider, stem: stemOf(spec.ownName) }
-    const meter = new StepMeter({ ...call, address, hasUses: spec.uses !== undefined }, corrections)
+    const meter = new StepMeter({ ...call, address, hasUses: spec.uses !== undefined }, this.#worker.corrections)
     if (adapter.mayChangeNode) (this.#unsavedMeters ??= new Set()).add(meter)
     if (this.#isForgotten) this.forget()
     return meter

@@ -2,7 +2,6 @@
 
 import { getHeapStatistics } from 'node:v8'
 import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
-import { MeshError } from '../../../protocols/errors.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { DEFAULT_MAX_DURATION_MS, DRAIN_TIMEOUT_MS } from '../../agent/handlers/handler-queue.ts'
@@ -14,7 +13,6 @@ import type { Clock } from '../../base/ports.ts'
 import { failedAtOf } from '../../messaging/step.ts'
 import { isWrongArgument } from '../../messaging/wrong-argument.ts'
 import type { RunEnvironment } from '../core/run/ports.ts'
-import { olderVoter } from '../records.ts'
 import { PartBuffer } from './part-buffer.ts'
 import { decodeStepError } from './step-error.ts'
 import { decodeStepValue, encodeStepValue } from './step-value.ts'
@@ -43,7 +41,6 @@ export function runEnvironment(clock: Clock, random: Random, messageBytes: numbe
     decodeError: decodeStepError,
     isWrongArgument,
     failedAt: failedAtOf,
-    retryDelay: (spec, failures, error, now) => stepDelay(spec, failures, error, now, random),
-    unsupported: (what) => new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.4.0'))
+    retryDelay: (spec, failures, error, now) => stepDelay(spec, failures, error, now, random)
   }
 }

@@ -42,7 +42,7 @@ interface Marker {
   readonly hidden?: readonly string[]
   /**
    * The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. It is null for
-   * the type `Object`, which makes 0.4.0 restore only the fields.
+   * the type `Object`.
    */
   readonly brands?: readonly string[] | null
 }

@@ -34,8 +34,7 @@ export interface MeteredCall extends Pick<ReportedUsage, 'key' | 'granted' | 'gr
  */
 export class StepMeter implements Meter, CorrectionSource {
   readonly #call: MeteredCall
-  /** Undefined if the voters take usage only with the step's outcome. */
-  readonly #corrections: Corrections | undefined
+  readonly #corrections: Corrections
   readonly #reported = new Map<string, number>()
   /** What the voters count once they have all corrections so far. */
   #counted: Amounts
@@ -48,7 +47,7 @@ export class StepMeter implements Meter, CorrectionSource {
   /** The outcome with its usage, until that is known to be stored. */
   #outcome: { readonly position: number; readonly used: Amounts } | undefined
 
-  constructor(call: MeteredCall, corrections: Corrections | undefined) {
+  constructor(call: MeteredCall, corrections: Corrections) {
     this.#call = call
     this.#corrections = corrections
     this.#counted = call.granted
@@ -66,8 +65,7 @@ export class StepMeter implements Meter, CorrectionSource {
   get usage(): StepUsage | undefined {
     const { granted, grantedAt } = this.#call
     const amounts = this.#amounts
-    if (this.#corrections === undefined || this.#awaitsOutcome)
-      return { used: amounts, granted, grantedAt, holdMs: this.#holdMs }
+    if (this.#awaitsOutcome) return { used: amounts, granted, grantedAt, holdMs: this.#holdMs }
     // This copy is only for the record. Without one, the repeated errors of an outage need no entries.
     const used = amounts.filter(([resource, amount]) => amount > 0 || this.#reported.has(resource))
     const shown = used.slice(0, MAX_RESOURCES)
@@ -85,7 +83,7 @@ export class StepMeter implements Meter, CorrectionSource {
       this.#reported.set(resource, Math.min(MAX_AMOUNT, sum(this.#reported.get(resource) ?? 0, amount)))
     }
     this.#isLate ||= isLate && this.isPaid
-    if (!this.#awaitsOutcome) this.#corrections?.addSoon(this)
+    if (!this.#awaitsOutcome) this.#corrections.addSoon(this)
   }
 
   /** The function has ended, or has timed out. `now` is in ms since 1970. */
@@ -97,7 +95,7 @@ export class StepMeter implements Meter, CorrectionSource {
       if (transient) this.#retryAfter = Math.min(Math.ceil(transient.retryAfter ?? DEFAULT_HOLD_MS), MAX_RETRY_AFTER)
     }
     if (this.#call.hasUses) [this.#holdMs, this.#retryAfter] = [this.#retryAfter, 0]
-    if (!this.#awaitsOutcome) this.#corrections?.add(this)
+    if (!this.#awaitsOutcome) this.#corrections.add(this)
   }
 
   recorded(position: number): void {
@@ -113,7 +111,7 @@ export class StepMeter implements Meter, CorrectionSource {
 
   /** The run stores no more outcomes. */
   runEnded(): void {
-    if (this.#awaitsOutcome && this.#state !== 'running') this.#corrections?.add(this)
+    if (this.#awaitsOutcome && this.#state !== 'running') this.#corrections.add(this)
     this.#awaitsOutcome = false
   }
 
@@ -124,14 +122,14 @@ export class StepMeter implements Meter, CorrectionSource {
   endedAttempt(): void {
     if (this.#retryAfter === 0) return
     ;[this.#holdMs, this.#retryAfter] = [this.#retryAfter, 0]
-    this.#corrections?.add(this)
+    this.#corrections.add(this)
   }
 
   /** The function is not called. */
   unused(): void {
     this.#state = 'refused'
     this.#awaitsOutcome = false
-    this.#corrections?.add(this)
+    this.#corrections.add(this)
   }
 
   takeCorrection(): Correction {

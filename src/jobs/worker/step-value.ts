@@ -1,6 +1,6 @@
 /**
  * Encodes the value of a step. The step has had its effect, so this accepts more than a message does. The stored bytes
- * are still ordinary message data, which every version can read.
+ * are still ordinary message data.
  */
 
 import { Stream } from 'node:stream'

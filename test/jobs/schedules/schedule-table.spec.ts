@@ -13,7 +13,15 @@ import { JobTable } from '../../../src/jobs/core/job-table.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
 import { encodeScheduledJob } from '../../../src/jobs/schedules/scheduled-job.ts'
 
-const LIMITS = { backlog: 100, backlogBytes: 2 ** 20, retention: 1_000, finishedBytes: 2 ** 20, ttl: 1_000 }
+const LIMITS = {
+  backlog: 100,
+  backlogBytes: 2 ** 20,
+  retention: 1_000,
+  finishedBytes: 2 ** 20,
+  ttl: 1_000,
+  progressBytes: 2 ** 20,
+  hasRules: false
+}
 const attributes = {
   source: 'phoenix://peer/schedule',
   type: 'work',

@@ -5,6 +5,7 @@ import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batc
 import { JOB_CALLS } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand, updateOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import {
+  COMMAND_VERSION,
   MAX_AWAITED_LIST,
   MAX_NOTIFICATION_NAME_BYTES,
   MAX_PERIOD_MS,
@@ -15,17 +16,16 @@ import {
 } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import { type Amounts, type Limit, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
-import {
-  type AwaitedEvents,
-  type Call,
-  type RunReport,
-  type StepDetails,
-  type Submission,
-  type UpdateKind,
-  versionOf
+import type {
+  AwaitedEvents,
+  Call,
+  RunReport,
+  StepDetails,
+  Submission,
+  UpdateKind
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
-import { decodeStep, encodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep, encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 
 const MALFORMED = { code: 'ERR_MALFORMED' }
 const KINDS = ['value', 'error', 'reference', 'race', 'retry', 'timer'] as const
@@ -82,11 +82,6 @@ describe('the codecs of replicated jobs', () => {
       assert.throws(() => decodeStep(Uint8Array.of(...STEP_BYTES, ...bytes)), MALFORMED)
   })
 
-  it('give a worker of version 2 only values', () => {
-    const read = KINDS.map((kind) => [...withoutDetails(encodeStep({ ...step, details: { ...details, kind } }))])
-    assert.deepEqual(read, [STEP_BYTES, [], [], [], [], []])
-  })
-
   it('keep the labels of parts only in the runs that announce them', () => {
     const steps = { first: 3, unsaved: [Uint8Array.from(STEP_BYTES)], isWaiting: true }
     const parts = [
@@ -111,14 +106,35 @@ describe('the codecs of replicated jobs', () => {
   })
 
   it('keep the version and the setbacks of a command, and refuse a later version', () => {
-    const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6 }
+    const limits = {
+      backlog: 1,
+      backlogBytes: 2,
+      retention: 3,
+      finishedBytes: 4,
+      ttl: 5,
+      progressBytes: 6,
+      hasRules: false
+    }
     const setbacks = { error, unreached: [0, 2], dueAt: 99, step: 'plan', repeated: 1 }
     const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', ttl: 0, setbacks, ...value }
-    const copy = (version: number) =>
-      decodeCommand(encodeCommand(1, { ...limits, version }, [{ kind: 'requeued', ...update }]))
-    assert.deepEqual([versionOf(copy(2).limits), versionOf(copy(3).limits)], [2, 3])
-    assert.partialDeepStrictEqual(copy(3).items, [{ setbacks }])
-    assert.throws(() => copy(5), MALFORMED)
+    const bytes = encodeCommand(1, limits, [{ kind: 'requeued', ...update }])
+    assert.partialDeepStrictEqual(decodeCommand(bytes), { version: COMMAND_VERSION, items: [{ setbacks }] })
+    assert.throws(() => decodeCommand(bytes.with(0, COMMAND_VERSION + 1)), MALFORMED)
+  })
+
+  it('read an update that a stored log addresses by its alias', () => {
+    const limits = {
+      backlog: 1,
+      backlogBytes: 2,
+      retention: 3,
+      finishedBytes: 4,
+      ttl: 5,
+      progressBytes: 6,
+      hasRules: false
+    }
+    const update = { kind: 'woken', agent: 'a', id: 'j', sequence: 1, attempt: 0, worker: '', ...value } as const
+    const bytes = encodeCommand(1, limits, [update])
+    assert.deepEqual(decodeCommand(bytes.with(bytes.indexOf(30), 46)), decodeCommand(bytes))
   })
 
   it('keep what a run awaits, and how many notifications it knew of when it parked', () => {
@@ -140,7 +156,15 @@ describe('the codecs of replicated jobs', () => {
   })
 
   it('keep the setbacks of waits, notifications and an undo', () => {
-    const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6, version: 3 }
+    const limits = {
+      backlog: 1,
+      backlogBytes: 2,
+      retention: 3,
+      finishedBytes: 4,
+      ttl: 5,
+      progressBytes: 6,
+      hasRules: false
+    }
     const parked = { notifications: ['approve'], sleeps: ['nap'], until: NEVER, seen: 0, expires: true }
     const changes: [UpdateKind, object][] = [
       ['notified', { notification: ['approve', 'click-1', 2 ** 47] }],
@@ -160,7 +184,7 @@ describe('the codecs of replicated jobs', () => {
       notify,
       { op: 'inbox', agent: 'a', id: 'j', attempt: 2, after: 3 },
       { op: 'notified', agent: 'a', id: 'j', time: 1, count: 4 },
-      { op: 'select', action: 'retry', waitingFor: 'approve' }
+      { op: 'scan', action: 'retry', waitingFor: 'approve' }
     ]
     for (const call of calls) assert.partialDeepStrictEqual(decodeCall(JOB_CALLS, encodeCall(call)).call, call)
     for (const name of ['', 'x'.repeat(MAX_NOTIFICATION_NAME_BYTES + 1)])
@@ -168,7 +192,15 @@ describe('the codecs of replicated jobs', () => {
   })
 
   describe('for tenants, limits and usage', () => {
-    const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6, version: 3 }
+    const limits = {
+      backlog: 1,
+      backlogBytes: 2,
+      retention: 3,
+      finishedBytes: 4,
+      ttl: 5,
+      progressBytes: 6,
+      hasRules: false
+    }
     const amounts: Amounts = [
       ['tokens', 2 ** 53],
       ['€', 0.1 + 0.2],
@@ -287,15 +319,15 @@ describe('the codecs of replicated jobs', () => {
 
     it('keep the calls, and refuse invalid selectors, settings and amounts', () => {
       const acquire = { op: 'acquire', agent: 'a', id: 'j', attempt: 1, key: 'k', nonce: 7, uses: amounts } as const
-      const extend = { op: 'extend', agent: 'a', id: 'j', budget: amounts, discardSteps: true } as const
+      const extend = { op: 'retry', agent: 'a', id: 'j', budget: amounts, discardSteps: true } as const
       const limit = { op: 'limit', agent: 'a', type: 't', tenant: '*', settings: { rate: 3, per: 1 } } as const
       const calls: Call[] = [
         ...[acquire, extend, limit],
-        { op: 'enqueue' },
+        { op: 'submit' },
         { op: 'limit', resource: 'tokens' },
         { op: 'limits', after: 'x' },
         { op: 'proceed', agent: 'a', id: 'j', time: 1, key: '' },
-        { op: 'select', action: 'list', tenant: 'acme' }
+        { op: 'list', tenant: 'acme' }
       ]
       const copy = (call: Call) => decodeCall(JOB_CALLS, encodeCall(call)).call
       assert.deepEqual(defined(calls.map(copy)), calls)

@@ -133,20 +133,11 @@ export class Admission {
   admit(call: Call): void {
     const run = this.#run
     const { journal } = run
-    const { spec, kind } = call
+    const { spec } = call
     call.scope.order.isInBatch = false
     if (call.awaits !== 'admission') return
-    const feature =
-      kind === 'wait'
-        ? 'A job that calls ctx.sleep() or ctx.waitFor()'
-        : spec.uses
-          ? 'A step with "uses"'
-          : spec.undo
-            ? 'A step with "undo"'
-            : undefined
-    const failure = this.loadFailure ?? (feature && !journal.keepsDetails && { error: run.env.unsupported(feature) })
-    if (failure) {
-      this.#parts.delivery.finish(call, failure)
+    if (this.loadFailure !== undefined) {
+      this.#parts.delivery.finish(call, this.loadFailure)
       return
     }
     const own = run.keyOf(spec.path)

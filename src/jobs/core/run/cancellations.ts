@@ -45,7 +45,7 @@ export class Cancellations {
     run.journal.called(name, name)
     if (order.held !== undefined) this.#turns.start(order, false)
     if (order.hasRace(name, ordinal) || run.isOnlyReplayed(call) || run.isFrozen(call)) return
-    // The race of the next call does the same, and workers and gateways of 0.4.0 can replay it without a delay.
+    // The race of the next call does the same.
     const isCovered = (next: Call): boolean =>
       next.ordinal >= ordinal && next.racedMs !== undefined && next.seen <= seen
     if (scope.open.values().some(isCovered) || scope.waits.values().some(isCovered)) return

@@ -65,7 +65,7 @@ type RunWarningEvent =
   | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }
   | { readonly kind: 'job-error-class-lost'; readonly step: string; readonly className: string }
   | { readonly kind: 'job-steps-unreached'; readonly steps: string[] }
-  | { readonly kind: 'job-parking-unsafe'; readonly reason: 'long-timer' | 'foreign-promises' | 'old-leader' }
+  | { readonly kind: 'job-parking-unsafe'; readonly reason: 'long-timer' | 'foreign-promises' }
 
 /** An `askedAt` is in monotonic ms. */
 export type RunEvent =

@@ -94,7 +94,7 @@ export class Execution {
   onDecided(call: Call): void {
     const run = this.#run
     if (run.journal.refusal !== undefined) this.#delivery.finish(call, { error: run.journal.refusal })
-    else if (call.spec.uses || (run.mustAsk && !call.spec.isFree) || (call.spec.model && run.sendsCorrections)) {
+    else if (call.spec.uses || (run.mustAsk && !call.spec.isFree) || call.spec.model) {
       run.await(call, 'grant')
       run.emit({ kind: 'acquire', call })
     } else this.invoke(call)
@@ -161,7 +161,7 @@ export class Execution {
 
   onProduced(call: Call, result: Result): void {
     // The leader learns from this report which steps a used-up limit has to hold.
-    if (call.meter?.hasUnestimated) this.#run.mustAsk ||= this.#run.sendsCorrections
+    if (call.meter?.hasUnestimated) this.#run.mustAsk = true
     if (call.state === 'executing' || call.awaits === 'child') this.record(call, result)
     else if (call.abort === undefined && call.isOpen && !call.stopped) {
       call.result = result
@@ -213,11 +213,8 @@ export class Execution {
       this.#run.warnOfChange(journal.missedNext(Math.max(call.seen, call.inner?.seen ?? 0), call.spec.name))
     try {
       const outcome = this.#recorder.value(call, Math.round(this.#run.now - call.startedAt), value)
-      if (outcome === undefined) this.#delivery.finish(call, { value })
-      else {
-        this.#delivery.save(call, outcome)
-        this.#late.saving(call, value)
-      }
+      this.#delivery.save(call, outcome)
+      this.#late.saving(call, value)
     } catch (error) {
       this.#threw(call, error)
     }

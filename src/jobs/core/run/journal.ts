@@ -36,7 +36,7 @@ export interface Entry extends StoredStep {
   isReached: boolean
 }
 
-/** The key of a *note*. Notes are stored as the races of a scope that does not exist, so 0.4.0 ignores them. */
+/** The key of a *note*. Notes are stored as the races of a scope that does not exist. */
 export type NoteKey =
   /** The data of the child with this key. */
   | `child ${string}`
@@ -87,8 +87,8 @@ export class Journal {
   reported = 0
   /** The charged size of all entries. */
   bytes = 0
-  /** False while a voter runs 0.3.0. Only values are stored then. */
-  keepsDetails = false
+  /** The leader has supplied the stored entries. Until then, the position of a new one is unknown. */
+  isLoaded = false
   /** The run undoes its job. */
   readonly isUndo: boolean
   /** For an undo: the replay follows the outcomes and races as they were when this position was stored. */
@@ -144,11 +144,11 @@ export class Journal {
   load(entries: readonly (StoredStep | undefined)[]): void {
     for (const [position, entry] of entries.entries()) if (entry !== undefined) this.#index(entry, position, false)
     this.reported = this.loaded = this.first = entries.length
+    this.isLoaded = true
   }
 
-  applyLimits({ bytes, version = 2, isFull }: StepsReply): void {
+  applyLimits({ bytes, isFull }: StepsReply): void {
     this.bytes = bytes
-    this.keepsDetails = version > 2
     if (isFull) this.refusal ??= NO_ROOM
   }
 
@@ -156,7 +156,7 @@ export class Journal {
   add(entry: StoredStep): Entry {
     const isExempt = entry.details?.kind === 'retry'
     if (this.refusal !== undefined && !isExempt) throw this.refusal
-    const bytes = this.#encode(this.keepsDetails ? entry : { ...entry, details: undefined })
+    const bytes = this.#encode(entry)
     if (this.bytes + bytes.length + RECORD_OVERHEAD > maxStepBytes(this.isUndo) && !isExempt) {
       const summary = `Step "${entry.name}" takes the job's steps beyond their limit of ${MAX_STEP_BYTES / 2 ** 20} MiB.`
       const remedy = 'Store large values elsewhere and return a reference, or move steps into children.'

@@ -483,12 +483,11 @@ export class RunMachine {
   #resume(reply: StepsReply, askedAt: number, hasWaited: boolean): void {
     const { run } = this
     run.journal.applyLimits(reply)
-    run.mustAsk = reply.hasBudget === true
-    run.sendsCorrections = reply.takesCorrections === true
-    this.residency.isLimited = reply.isLimited === true
+    run.mustAsk = reply.hasBudget
+    this.residency.isLimited = reply.isLimited
     this.ending.resumedAt = run.journal.end
     if (hasWaited) run.finality.parkedAt = run.journal.end
-    if (reply.inbox !== undefined) run.waits.read(reply.inbox, askedAt, run.now)
+    run.waits.read(reply.inbox, askedAt, run.now)
   }
 
   /** Unless the handler repeats its calls, all outcomes count as seen. */
@@ -496,7 +495,7 @@ export class RunMachine {
     const { run } = this
     const { journal, calls } = run
     // Its running steps may have estimates, which only the leader knows.
-    run.mustAsk ||= journal.keepsDetails
+    run.mustAsk = true
     this.#recorder.earlierParts = Map.groupBy(parts, ({ step }) => step)
     if (isReplayed) return
     calls.root.key = run.keyOf('')

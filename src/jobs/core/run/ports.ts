@@ -142,8 +142,6 @@ export interface RunEnvironment {
   failedAt(error: unknown): number | undefined
   /** The ms until a step's own retry, or undefined if it has none left. */
   retryDelay(spec: CallSpec, failures: number, error: unknown, wallTime: number): number | undefined
-  /** The error of a call that needs a later release on the voters. */
-  unsupported(what: string): MeshError
 }
 
 /** The progress of a running step. A part has the same serial number there and in each of its outer steps. */

@@ -114,8 +114,8 @@ export class Recorder {
     return this.#add(this.#fact(key, spec.name, Math.floor(time), details))
   }
 
-  /** Undefined if the result of a child or unit is not copied, and has no place in the order. Throws. */
-  value(call: Call, ms: number, result: unknown, notification = 0): Entry | undefined {
+  /** Throws. */
+  value(call: Call, ms: number, result: unknown, notification = 0): Entry {
     const { journal, env, finalErrors } = this.#run
     const { key, spec, scope, digest } = call
     const isChild = call.kind === 'child'
@@ -124,7 +124,6 @@ export class Recorder {
       const { value, byteTypes = '' } = encoded ?? { value: env.noValue }
       const isCopy = isChild || spec.unit !== undefined
       const isReference = isCopy && (encoded === undefined || journal.bytes + value.data.length > KEPT_COPY_BYTES)
-      if (isReference && !journal.keepsDetails) return undefined
       const kind = isReference ? 'reference' : 'value'
       const parts = isReference ? NO_DETAILS.parts : this.#partsOf(call, value)
       const seen = scope.hasError ? call.seen : 0
@@ -167,7 +166,6 @@ export class Recorder {
   error(call: Call, ms: number, error: unknown): Entry | undefined {
     const run = this.#run
     const { key, spec, inner, seen, failures, retryAt, digest = NO_DETAILS.digest } = call
-    if (!run.journal.keepsDetails) return undefined
     const isChild = call.kind === 'child'
     const value = run.facts.encodeError(error)
     const { retried = [], wanted = [], conflict } = (inner && this.#planRetry(inner, { error })) ?? {}
@@ -284,7 +282,7 @@ export class Recorder {
   #partsOf({ spec, parts: own, partBytes: ownBytes, outer }: Call, { data }: Value): StepDetails['parts'] {
     const { journal, env } = this.#run
     const loose = outer?.looseParts?.splice(0)
-    if ((ownBytes === 0 && !loose?.length) || !journal.keepsDetails) return NO_DETAILS.parts
+    if (ownBytes === 0 && !loose?.length) return NO_DETAILS.parts
     const parts = loose ? [...loose, ...(own?.parts ?? [])] : own?.parts
     const partBytes = loose?.reduce((sum, { step, value }) => sum + sizeOf(step, value), ownBytes) ?? ownBytes
     const bytes = partBytes + data.length
@@ -305,10 +303,10 @@ export class Recorder {
     return entry
   }
 
-  /** Undefined below version 3, or at a size limit, which the job's next step then reports. */
+  /** Undefined before the journal is loaded, or at a size limit, which the job's next step then reports. */
   #tryAdd(step: StoredStep): Entry | undefined {
     try {
-      return this.#run.journal.keepsDetails ? this.#add(step, false) : undefined
+      return this.#run.journal.isLoaded ? this.#add(step, false) : undefined
     } catch {
       return undefined
     }

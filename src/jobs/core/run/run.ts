@@ -52,8 +52,6 @@ export class Run {
   origin = ''
   /** Each step asks the leader before it runs, even without an estimate. */
   mustAsk = false
-  /** The leader takes guesses, and corrections of what a call counts. */
-  sendsCorrections = false
   /** The handler has got as far as the earlier attempts, so its progress is new. */
   hasAdvanced = false
   /** The errors that a retry would meet again. */

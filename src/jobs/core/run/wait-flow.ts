@@ -193,7 +193,7 @@ export class WaitFlow {
     this.#checked.delete(taken)
     try {
       const data = typeof checked === 'object' ? checked.value : taken && run.env.decodeNotification(taken)
-      this.#delivery.save(call, this.#recorder.value(call, ms, taken && { name: taken.name, data }, taken?.number)!)
+      this.#delivery.save(call, this.#recorder.value(call, ms, taken && { name: taken.name, data }, taken?.number))
     } catch (error) {
       this.#delivery.finish(call, { error })
     }

@@ -98,7 +98,7 @@ export class Spending {
     }
   }
 
-  /** A gateway and a worker of 0.4.0 report the usage of a call with its outcome. */
+  /** A gateway reports the usage of a call with its outcome. In a log of version 3, every worker does. */
   stepStored(row: number, reported: ReportedUsage): void {
     const table = this.#table
     const { key, used, granted, grantedAt, holdMs } = reported
