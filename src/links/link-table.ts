@@ -108,25 +108,7 @@ export class LinkTable implements Links, LinkOwner {
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
-      resumes: this.reconnections.isEnabled,
-      features: [
-        'expired-keys',
-        'jobs',
-        'interruptions',
-        'retry-advice',
-        'job-waits',
-        'job-retry-at',
-        'job-units',
-        'error-details',
-        'typed-arrays',
-        'publication-runs',
-        'compact-publications',
-        'replicated-jobs',
-        'large-windows',
-        'sender-pauses',
-        'wait-probes',
-        'handler-reports'
-      ]
+      resumes: this.reconnections.isEnabled
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
     this.#rounds.start()
