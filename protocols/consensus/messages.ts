@@ -1,31 +1,32 @@
 /** Calls to a consensus replica, and their answers. State values are encoded as MessagePack. */
 
+import * as b from '../envelope/control/binary-fields.ts'
 import * as f from '../envelope/control/fields.ts'
 import { MAX_MEMBERS, MAX_PEER_BYTES } from '../raft/constants.ts'
 import { MAX_MESSAGE_BYTES, MAX_PART_BYTES } from './constants.ts'
 
-const part = f.text(MAX_PART_BYTES)
-const peer = f.text(MAX_PEER_BYTES)
-const peers = f.list(peer, MAX_MEMBERS)
+const part = b.text(MAX_PART_BYTES)
+const peer = b.text(MAX_PEER_BYTES)
+const peers = b.list(peer, MAX_MEMBERS)
 
 /** The arguments of each operation. */
 export const OPERATIONS = {
   /** Appends a command. Its session and number make retries idempotent. Leader only. */
-  propose: f.struct({ command: f.bytes() }),
+  propose: b.struct({ command: b.bytes() }),
   /** Returns a read index that covers everything committed so far. Leader only. */
-  index: f.struct({}),
+  index: b.struct({}),
   /** Queries the state at index `least` or later. Without `least` the read is linearizable and leader only. */
-  read: f.struct({ least: f.orNil(f.count), part, question: f.bytes() }),
+  read: b.struct({ least: b.optional(b.count), part, question: b.bytes() }),
   /** Long poll: returns when the result's bytes differ from `known`, or after `POLL`. Leader only. */
-  await: f.struct({ part, question: f.bytes(), known: f.bytes() }),
+  await: b.struct({ part, question: b.bytes(), known: b.bytes() }),
   /** Long poll: returns a part's commands from index `from`, or nothing after `POLL`. */
-  follow: f.struct({ from: f.count, bytes: f.count, part }),
-  change: f.struct({ voters: peers, learners: peers }),
-  transfer: f.struct({ to: f.orNil(peer) }),
-  snapshot: f.struct({})
+  follow: b.struct({ from: b.count, bytes: b.count, part }),
+  change: b.struct({ voters: peers, learners: peers }),
+  transfer: b.struct({ to: b.optional(peer) }),
+  snapshot: b.struct({})
 }
 
-export type CallBody = Readonly<f.Tagged<'op', typeof OPERATIONS>>
+export type CallBody = Readonly<b.Tagged<'op', typeof OPERATIONS>>
 
 /** The client chooses `id`, and the answer echoes it. */
 export type Call = { readonly id: number } & CallBody
@@ -35,29 +36,27 @@ export interface Calls {
   readonly calls: readonly Call[]
 }
 
-export const DONE = f.struct({
-  id: f.count,
-  index: f.count,
-  term: f.count,
-  /** MessagePack, or one chunk of a large value. */
-  value: f.bytes(),
-  /** Bytes of the value that follow in later answers, in order. */
-  rest: f.count
-})
-
 /** A successful answer. `index` and `term` are its log position, or 0 if it has none. */
-export type Done = Readonly<f.Infer<typeof DONE>>
+export interface Done {
+  readonly id: number
+  readonly index: number
+  readonly term: number
+  /** MessagePack, or one chunk of a large value. */
+  readonly value: Uint8Array
+  /** Bytes of the value that follow in later answers, in order. */
+  readonly rest: number
+}
 
-export const FAILED = f.struct({
-  id: f.count,
-  code: f.text(MAX_PART_BYTES),
-  message: f.text(MAX_MESSAGE_BYTES),
-  leader: f.orNil(peer),
-  members: f.orNil(peers)
+export const FAILED = b.struct({
+  id: b.count,
+  code: b.text(MAX_PART_BYTES),
+  message: b.text(MAX_MESSAGE_BYTES),
+  leader: b.optional(peer),
+  members: b.optional(peers)
 })
 
 /** An error answer. A non-leader includes the leader and the members, if known, to redirect the client. */
-export type Failed = Readonly<f.Infer<typeof FAILED>>
+export type Failed = Readonly<b.Infer<typeof FAILED>>
 
 export type Answer = Done | Failed
 

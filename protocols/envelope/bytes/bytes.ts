@@ -1,12 +1,17 @@
 import { MeshError } from '../../errors.ts'
+import { cachedString } from './string-cache.ts'
+import { decodeUtf8 } from './utf8.ts'
 import { Cursor, MAX_VARINT, writeText, writeVarint } from './varint.ts'
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** Up to this length, checking for ASCII in a loop is faster than the decoder. */
 const SHORT_TEXT = 64
 
 function malformed(expected: string): MeshError {
   return new MeshError('ERR_MALFORMED', `${expected} expected`)
+}
+
+function invalidText(): never {
+  throw malformed('UTF-8')
 }
 
 /** Unlike `Buffer.concat`, it returns a plain array with a buffer of its own. */
@@ -117,11 +122,14 @@ export class ByteReader {
     let bits = length > SHORT_TEXT ? 0x80 : 0
     for (let i = from; i < from + length && bits < 0x80; i++) bits |= bytes[i]!
     if (bits < 0x80) return Buffer.prototype.latin1Slice.call(bytes, from, from + length)
-    try {
-      return decoder.decode(bytes.subarray(from, from + length))
-    } catch {
-      throw malformed('UTF-8')
-    }
+    return decodeUtf8(bytes, from, from + length) ?? invalidText()
+  }
+
+  /** Like `text`, for a string that repeats from message to message. Most calls allocate nothing. */
+  name(most: number, least = 0): string {
+    const { bytes } = this.#cursor
+    const from = this.#cursor.skip(this.number(most, least))
+    return cachedString(bytes, from, this.position) ?? decodeUtf8(bytes, from, this.position) ?? invalidText()
   }
 
   /** Moves past the next bytes if they equal those that were read from `from` to `to`, and says whether they do. */

@@ -10,7 +10,7 @@ import {
 } from '../../../protocols/consensus/codec.ts'
 import { MAX_BATCH, Op } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Call, CallBody } from '../../../protocols/consensus/messages.ts'
-import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 
 const bytes = fc.uint8Array({ maxLength: 40 })
 const number = fc.maxSafeNat()
@@ -53,6 +53,13 @@ function plain<T>(value: T): T {
   return structuredClone(value)
 }
 
+/** Writes numbers and strings in the order given. */
+function frame(...fields: (number | string)[]): Uint8Array {
+  const out = new ByteWriter()
+  for (const field of fields) typeof field === 'number' ? out.number(field) : out.text(field)
+  return out.finish()
+}
+
 function refusalOf(decode: () => unknown): string {
   try {
     decode()
@@ -74,16 +81,14 @@ describe('protocols/consensus', () => {
   })
 
   it('rejects invalid bytes with an error code', () => {
-    const noise = fc.oneof(
-      fc.uint8Array({ maxLength: 60 }),
-      fc.anything({ maxDepth: 3 }).map((value) => {
-        try {
-          return pack(value)
-        } catch {
-          return new Uint8Array()
-        }
-      })
+    const frames = fc.oneof(
+      calls.map((drawn) => encodeCalls({ group: 'g', calls: drawn })),
+      answers.map(encodeAnswers)
     )
+    const damaged = fc
+      .tuple(frames, fc.nat(), fc.nat(255))
+      .map(([frame, at, byte]) => frame.with(at % frame.length, byte))
+    const noise = fc.oneof(fc.uint8Array({ maxLength: 60 }), damaged)
     const codes = new Set(['taken', 'ERR_MALFORMED', 'ERR_PROTOCOL'])
     fc.assert(
       fc.property(noise, (body) => {
@@ -94,18 +99,22 @@ describe('protocols/consensus', () => {
   })
 
   it('enforces its limits', () => {
-    const call = (...fields: unknown[]) => pack(['group', [[1, ...fields]]])
+    const call = (...fields: (number | string)[]) => frame('group', 1, 1, ...fields)
+    assert.deepEqual(decodeCalls(call(Op.read, 1, 5, 'part', '')).calls, [
+      { op: 'read', id: 1, least: 5, part: 'part', question: new Uint8Array() }
+    ])
     const cases: Record<string, Uint8Array> = {
-      'no group': pack(['', []]),
-      'a long name': pack(['x'.repeat(256), []]),
-      'too many calls': pack(['group', Array.from({ length: MAX_BATCH + 1 }, (_, id) => [id, Op.index])]),
-      'a negative number': pack(['group', [[-1, Op.index]]]),
+      'no group': frame('', 0),
+      'a long name': frame('x'.repeat(256), 0),
+      'a name that is not UTF-8': Uint8Array.of(1, 0xff, 0),
+      'too many calls': frame('group', MAX_BATCH + 1, ...Array(2 * (MAX_BATCH + 1)).fill(Op.index)),
       'an argument too many': call(Op.index, 1),
-      'an argument too few': call(Op.read, 1, 'part'),
-      'a command that is not bytes': call(Op.propose, 'text'),
-      'a long part': call(Op.read, 1, 'x'.repeat(65), new Uint8Array()),
-      'too many voters': call(Op.change, Array(65).fill('peer'), []),
-      'a long peer': call(Op.transfer, 'x'.repeat(200))
+      'an argument too few': call(Op.read, 0, 'part'),
+      'a command beyond the end': call(Op.propose, 9, 1),
+      'a flag of 2': call(Op.read, 2, 5, 'part', ''),
+      'a long part': call(Op.read, 0, 'x'.repeat(65), ''),
+      'too many voters': call(Op.change, 65, ...Array(65).fill('peer'), 0),
+      'a long peer': call(Op.transfer, 1, 'x'.repeat(200))
     }
     for (const [what, body] of Object.entries(cases)) {
       assert.equal(
@@ -119,14 +128,14 @@ describe('protocols/consensus', () => {
       'ERR_PROTOCOL'
     )
     for (const answer of [
-      [1, 2, 3],
-      [1, 'CODE', 'text', null],
-      [1, 2, 3, 'value', 0],
-      [1, 2, 3, new Uint8Array(), -1],
-      7
+      [0, 1, 2, 3],
+      [1, 1, 'CODE', 'text', 0],
+      [1, 1, 'CODE', 'x'.repeat(4_097), 0, 0],
+      [0, 1, 2, 3, 0, 'value', 0],
+      [2, 1, 2, 3, 0, 'value']
     ]) {
       assert.equal(
-        refusalOf(() => decodeAnswers(pack([answer]))),
+        refusalOf(() => decodeAnswers(frame(1, ...answer))),
         'ERR_MALFORMED'
       )
     }
