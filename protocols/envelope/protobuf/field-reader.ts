@@ -1,28 +1,28 @@
+import { type Reader, reader } from 'protons-runtime'
 import { malformed, readText } from './text.ts'
 
 /**
  * Iterates over the fields of a Protobuf message, known or unknown, in any order. Call `next`, then read or skip the
- * value.
+ * value. The library reads the varints. This class adds the bounds of nested messages and strict UTF-8, and refuses groups.
  */
 export class FieldReader {
   /** Number and wire type of the field. */
   tag = 0
-  readonly #bytes: Uint8Array
+  readonly #input: Reader
   readonly #limit: number
-  #at: number
   /** Start offset of the current field. */
   #from = 0
 
   constructor(bytes: Uint8Array, at = 0, limit: number = bytes.length) {
-    this.#bytes = bytes
-    this.#at = at
+    this.#input = reader(bytes)
+    this.#input.pos = at
     this.#limit = limit
   }
 
   /** Advances to the next field. Returns false at the end. */
   next(): boolean {
-    if (this.#at >= this.#limit) return false
-    this.#from = this.#at
+    if (this.#input.pos >= this.#limit) return false
+    this.#from = this.#input.pos
     this.tag = this.int64()
     return true
   }
@@ -33,76 +33,50 @@ export class FieldReader {
 
   /** Numbers beyond 2⁵³ lose precision. */
   int64(): number {
-    const first = this.#bytes[this.#at]!
-    if (first < 0x80) {
-      this.#at++
-      return first
+    let value: number
+    try {
+      value = this.#input.int64Number()
+    } catch {
+      throw malformed('an unterminated varint')
     }
-    let low = 0
-    let high = 0
-    for (let i = 0; i < 10; i++) {
-      const byte = this.#bytes[this.#at++]
-      if (byte === undefined) break
-      const bits = byte & 0x7f
-      if (i < 5) low |= bits << (7 * i)
-      if (i === 4) high = bits >>> 4
-      if (i > 4) high |= bits << (7 * i - 32)
-      if (byte < 0x80) return high * 2 ** 32 + (low >>> 0)
-    }
-    throw malformed('an unterminated varint')
+    // The library does not check the fourth byte of a varint at the end of the input.
+    const { buf, pos } = this.#input
+    if (pos > this.#limit || buf[pos - 1]! >= 0x80) throw malformed('a truncated field')
+    return value
   }
 
   text(): string {
-    const end = this.#end()
-    const text = readText(this.#bytes, this.#at, end)
-    this.#at = end
-    return text
+    return readText(this.#input.buf, this.#pass(this.int64()), this.#input.pos)
   }
 
   /** Returns a view, not a copy. */
   bytes(): Uint8Array {
-    const end = this.#end()
-    const bytes = this.#bytes.subarray(this.#at, end)
-    this.#at = end
-    return bytes
+    return this.#input.buf.subarray(this.#pass(this.int64()), this.#input.pos)
   }
 
   message(): FieldReader {
-    const end = this.#end()
-    const message = new FieldReader(this.#bytes, this.#at, end)
-    this.#at = end
-    return message
+    return new FieldReader(this.#input.buf, this.#pass(this.int64()), this.#input.pos)
   }
 
   skip(): void {
-    switch (this.tag & 7) {
-      case 0:
-        this.int64()
-        break
-      case 1:
-        this.#at += 8
-        break
-      case 2:
-        this.#at = this.#end()
-        break
-      case 5:
-        this.#at += 4
-        break
-      default:
-        throw malformed(`a field of the wire type ${this.tag & 7}`)
-    }
-    if (this.#at > this.#limit) throw malformed('a truncated field')
+    const type = this.tag & 7
+    if (type === 0) this.int64()
+    else if (type === 1) this.#pass(8)
+    else if (type === 2) this.#pass(this.int64())
+    else if (type === 5) this.#pass(4)
+    else throw malformed(`a field of the wire type ${type}`)
   }
 
   /** A view of the whole current field. Valid after its value has been read. */
   get field(): Uint8Array {
-    return this.#bytes.subarray(this.#from, this.#at)
+    return this.#input.buf.subarray(this.#from, this.#input.pos)
   }
 
-  #end(): number {
-    const length = this.int64()
-    const end = this.#at + length
-    if (length < 0 || end > this.#limit) throw malformed('a length beyond the end of the input')
-    return end
+  /** Moves past `length` bytes, and returns the offset of the first. */
+  #pass(length: number): number {
+    const from = this.#input.pos
+    if (length < 0 || from + length > this.#limit) throw malformed('a length beyond the end of the input')
+    this.#input.pos += length
+    return from
   }
 }
