@@ -1,8 +1,8 @@
 /** Decodes the binary message headers received on a link. */
 
-import { isUtf8 } from 'node:buffer'
 import { BlockDecoder } from '../../causality/block-decoder.ts'
 import { MeshError } from '../../errors.ts'
+import { decodeUtf8 } from '../bytes/utf8.ts'
 import { Cursor } from '../bytes/varint.ts'
 import { MAX_COMPRESSIBLE } from '../constants.ts'
 import { isForged } from '../message/source.ts'
@@ -104,11 +104,8 @@ export class HeaderDecoder {
       if (length === 0 || length > MAX_ID_BYTES)
         throw new MeshError('ERR_MALFORMED', `invalid message id length: ${length} bytes`)
       const from = cursor.skip(length)
-      const text: string = Buffer.prototype.utf8Slice.call(body, from, from + length)
-      // Replacement characters would map different ids to the same string.
-      if (text.includes('\ufffd') && !isUtf8(body.subarray(from, from + length)))
-        throw new MeshError('ERR_MALFORMED', 'the message id is not valid UTF-8')
-      id = text
+      id = decodeUtf8(body, from, from + length)
+      if (id === undefined) throw new MeshError('ERR_MALFORMED', 'the message id is not valid UTF-8')
     }
     let time = this.#ms
     if ((flags & Flag.time) !== 0) {

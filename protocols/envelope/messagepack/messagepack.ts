@@ -1,25 +1,16 @@
-import { Packr, Unpackr } from 'msgpackr'
-import { MeshError } from '../../errors.ts'
+/** MessagePack for message data and control messages. Values that it lacks, such as -0 or a Map, use tagged forms. */
+
 import { checkControl } from '../decoded-size/check.ts'
-import { Kind, survey } from '../values/kinds.ts'
+import { Kind, refuse, survey } from '../values/kinds.ts'
 import { plainForm } from '../values/plain-form.ts'
-import { lift, lower } from '../values/tags.ts'
-import { readPlain } from './messagepack-plain-reader.ts'
-import { writePlain, writeTransient } from './messagepack-plain-writer.ts'
-import { scan, withWholeMilliseconds } from './messagepack-scan.ts'
-
-/**
- * MessagePack encoding through msgpackr, guarded by `survey` on the way in and `scan` on the way out. Values that
- * msgpackr would alter (-0, a Map, a `__proto__` key) use tagged forms.
- */
-
-const packr = new Packr({ useRecords: false, variableMapSize: true, useBigIntExtension: true, useToJSON: false })
-const unpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'bigint' })
+import { lift } from '../values/tags.ts'
+import { readValue } from './reader.ts'
+import { writeTransient, writeValue } from './writer.ts'
 
 const REFUSED = Kind.refused | Kind.loneSurrogate
 const TAGGED = Kind.map | Kind.set | Kind.minusZero | Kind.tagLike | Kind.protoKey | Kind.typedArray
 
-/** Converts a value to a form that msgpackr preserves. Throws `ERR_UNREPRESENTABLE`. */
+/** Validates a value, and gives it the tagged forms that it needs. Throws `ERR_UNREPRESENTABLE`. */
 function prepare(value: unknown, root: string | undefined, useToJson = true): unknown {
   const kinds = survey(value)
   if (kinds & REFUSED) return prepare(plainForm(value, REFUSED, 'MessagePack', root, useToJson), root, useToJson)
@@ -28,17 +19,16 @@ function prepare(value: unknown, root: string | undefined, useToJson = true): un
 
 /** Encodes a value into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE` with a path that starts at `root`. */
 export function pack(value: unknown, root?: string, useToJson = true): Uint8Array {
-  return writePlain(value) ?? packAny(value, root, useToJson)
+  return writeValue(value, false) ?? packPrepared(value, root, useToJson)
 }
 
 /** Like `pack`, but the next call may overwrite the result. */
 export function packTransient(value: unknown): Uint8Array {
-  return writeTransient(value) ?? packAny(value, undefined, true)
+  return writeTransient(value) ?? packPrepared(value, undefined, true)
 }
 
-function packAny(value: unknown, root: string | undefined, useToJson: boolean): Uint8Array {
-  const bytes = packr.pack(prepare(value, root, useToJson))
-  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+function packPrepared(value: unknown, root: string | undefined, useToJson: boolean): Uint8Array {
+  return writeValue(prepare(value, root, useToJson), true) ?? refuse(value, REFUSED, 'MessagePack', root)
 }
 
 /** Encodes into `target` at offset `at`. Returns the end offset, or -1 if the value does not fit. */
@@ -51,7 +41,7 @@ export function packInto(value: unknown, target: Uint8Array, at: number): number
 
 /** Decodes exactly one value. Byte arrays in the result are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function unpack(bytes: Uint8Array): unknown {
-  return readPlain(bytes, 0, false, unpackAny)
+  return readValue(bytes, 0, false)
 }
 
 /** Like `unpack` for a protocol's own structure from a peer, whose number of values has a fixed limit. */
@@ -62,17 +52,5 @@ export function unpackControl(bytes: Uint8Array): unknown {
 
 /** Like `unpack` for the bytes from offset `from`, but the result shares no memory with them. */
 export function unpackCopy(bytes: Uint8Array, from = 0): unknown {
-  return readPlain(bytes, from, true, unpackAny)
-}
-
-function unpackAny(bytes: Uint8Array): unknown {
-  const tagged = scan(bytes, 0, bytes.length)
-  let value: unknown
-  try {
-    // msgpackr adds a property to its input, so give it a separate view.
-    value = unpackr.unpack(withWholeMilliseconds(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)))
-  } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', 'the MessagePack could not be read', { cause })
-  }
-  return tagged ? lower(value) : value
+  return readValue(bytes, from, true)
 }

@@ -1,4 +1,5 @@
 import { trimList } from '../bytes/trim-list.ts'
+import { fromTwosComplement } from '../bytes/twos-complement.ts'
 import { MAX_DEPTH } from '../values/kinds.ts'
 import { readTypedArray, TYPED_ARRAY_KEY } from '../values/typed-arrays.ts'
 import * as tags from './tags.ts'
@@ -65,6 +66,7 @@ function read(end: number, level: number): unknown {
       break
     case BIGINT:
       value = fromTwosComplement(readBytes(readEnd(end)))
+      if (value === undefined) throw malformed('a bigint of an invalid length')
       break
     case LIST:
       value = readItems(readEnd(end), level)
@@ -209,9 +211,4 @@ function readEntries(end: number, level: number): Map<unknown, unknown> {
 
 function deepen(level: number): void {
   if (level >= MAX_DEPTH) throw malformed(`more than ${MAX_DEPTH} levels`)
-}
-
-function fromTwosComplement(bytes: Uint8Array): bigint {
-  if (bytes.length === 0) throw malformed('an empty bigint')
-  return BigInt.asIntN(8 * bytes.length, BigInt(`0x${Buffer.prototype.hexSlice.call(bytes)}`))
 }

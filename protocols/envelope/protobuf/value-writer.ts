@@ -1,3 +1,4 @@
+import { twosComplement } from '../bytes/twos-complement.ts'
 import { isBytes, Kind, MAX_DEPTH } from '../values/kinds.ts'
 import { plainForm } from '../values/plain-form.ts'
 import { isTypedArray, tagTypedArray } from '../values/typed-arrays.ts'
@@ -6,7 +7,7 @@ import * as tags from './tags.ts'
 
 /**
  * Encoder for `Value` in value.proto, which validates and writes in one pass. Its output matches that of Protobuf
- * libraries. The fastest of them took three to seven times as long on 400 records of 9 fields.
+ * libraries. The writer of `protons-runtime` allocates an object for each field, and takes five to seven times as long.
  */
 
 /** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
@@ -145,14 +146,4 @@ function kindOf(items: readonly unknown[]): number {
     if (!isInteger(item)) kind = NUMBERS
   }
   return kind
-}
-
-/** Returns the shortest big-endian two's complement encoding. */
-function twosComplement(value: bigint): Uint8Array {
-  const digits = (value < 0n ? ~value : value).toString(16)
-  const bits = 4 * digits.length + 28 - Math.clz32(Number.parseInt(digits[0]!, 16))
-  // Reserve one more bit for the sign.
-  const bytes = Buffer.from(digits.padStart(2 * ((bits >> 3) + 1), '0'), 'hex')
-  if (value < 0n) for (let i = 0; i < bytes.length; i++) bytes[i] = ~bytes[i]!
-  return bytes
 }

@@ -3,7 +3,7 @@ import { isTypedArray } from './typed-arrays.ts'
 
 /**
  * Defines which values are valid message data and detects the special kinds in a value. Encoders check here first, so
- * that a serialisation library never gets a value that it would silently alter.
+ * that no format silently alters a value.
  *
  * As in JSON, only own enumerable string-keyed properties count. Prototypes, symbols and named properties of arrays are
  * ignored. Getters are evaluated, and an object that is referenced twice is sent twice.
@@ -21,7 +21,7 @@ export const Kind = {
   minusZero: 128,
   /** A key that looks like a tag or an escaped tag; see tags.ts. */
   tagLike: 256,
-  /** An object with an own `__proto__`, which msgpackr renames. */
+  /** An object with an own `__proto__`, which a MessagePack reader rejects. */
   protoKey: 512,
   /** A string that is not well-formed UTF-16 and so cannot be encoded as UTF-8. */
   loneSurrogate: 1024,

@@ -33,7 +33,7 @@ let isOutput = false
 
 /**
  * Runs a synchronous function that encodes or copies a handler's output. Each `Error` in it becomes a plain object,
- * which every format and version can read.
+ * which every format can read.
  */
 export function asOutput<T>(encode: () => T): T {
   const before = isOutput

@@ -83,10 +83,13 @@ function lowerMembers(value: Record<string, unknown>, depth: number): unknown {
   }
   const only = keys[0]
   if (keys.length !== 1 || only!.charCodeAt(0) !== 0x24) return value
-  if (only === TYPED_ARRAY_KEY) return readTypedArray(value[only]) ?? value
-  if (!TAG_LIKE.test(only!)) return value
-  if (only!.charCodeAt(1) === 0x24) return { [only!.slice(1)]: value[only!] }
-  return READERS[only!.slice(1) as Tag](value[only!])
+  return only === TYPED_ARRAY_KEY ? (readTypedArray(value[only]) ?? value) : lowerTagged(only!, value[only!])
+}
+
+/** Decodes the object `{ [key]: body }`, whose key starts with `$` and whose body is decoded. Throws `ERR_MALFORMED`. */
+export function lowerTagged(key: string, body: unknown): unknown {
+  if (!TAG_LIKE.test(key)) return { [key]: body }
+  return key.charCodeAt(1) === 0x24 ? { [key.slice(1)]: body } : READERS[key.slice(1) as Tag](body)
 }
 
 const NUMBERS: Record<string, number> = { NaN: NaN, Infinity: Infinity, '-Infinity': -Infinity, '-0': -0 }

@@ -6,8 +6,6 @@
 import { endianness } from 'node:os'
 import { isArrayBuffer, isDataView } from 'node:util/types'
 
-/** The entry of `Hello.features` that announces support for typed arrays. */
-export const TYPED_ARRAYS_FEATURE = 'typed-arrays'
 export const TYPED_ARRAY_KEY = '$typedArray'
 
 /** Includes `DataView` and `ArrayBuffer`. Excludes `Uint8Array`, which every format carries as bytes. */

@@ -30,8 +30,25 @@ function formats(
   return { name: `formats-${name}-${what}`, unit, measure, value, ours: hand('protobuf'), against: [first, ...others] }
 }
 
+/** Compares the mesh's MessagePack, which validates its input, with a library that does not. */
+function library(size: number, pattern: 'write' | 'read', measure: Case['measure']): Case {
+  const { name, messages } = SIZES[size]!
+  const hand = (contender: string) => job({ contender, pattern, messages, size })
+  const against = [{ job: hand('msgpackr'), atMost: 1.25 }]
+  return {
+    name: `messagepack-${name}-${pattern}`,
+    unit: 'µs',
+    measure,
+    value: time,
+    ours: hand('messagepack'),
+    against
+  }
+}
+
 export const formatCases = SIZES.flatMap((_, size) => [
   formats(size, 'write', 'µs', writing, time, 1.5),
   formats(size, 'read', 'µs', reading, time, 1.5),
-  formats(size, 'bytes', 'bytes', writing, bytes)
+  formats(size, 'bytes', 'bytes', writing, bytes),
+  library(size, 'write', writing),
+  library(size, 'read', reading)
 ])

@@ -1,6 +1,7 @@
 /** Measures encoding and decoding of sample data sets in each format. */
 
 import { readFileSync } from 'node:fs'
+import { Packr } from 'msgpackr'
 import { encodeData } from '../../../protocols/envelope/data.ts'
 import { compress } from '../../../protocols/envelope/header/compression.ts'
 import { CompressionCode, DataCode } from '../../../protocols/envelope/header/outgoing.ts'
@@ -22,8 +23,13 @@ const DATA: readonly (() => unknown)[] = [
 /** Batches per run. Only the fastest counts, to exclude interference from other processes. */
 const BATCHES = 20
 
-/** `messagepack`, or `messagepack+zstd`. */
+/** `messagepack`, `messagepack+zstd`, or the library `msgpackr`, which validates nothing. */
 function codecOf(contender: string): { write: (value: unknown) => Uint8Array; read: (bytes: Uint8Array) => unknown } {
+  if (contender === 'msgpackr') {
+    const packr = new Packr({ useRecords: false, variableMapSize: true })
+    // The library caches a view on its input, which a real message would not have yet.
+    return { write: (value) => packr.pack(value), read: (bytes) => packr.unpack(bytes.subarray()) }
+  }
   const [format, how] = contender.split('+') as ['messagepack', Compression | undefined]
   const code = DataCode[format] | (how === undefined ? 0 : CompressionCode[how])
   const plain = (value: unknown) => encodeData(value, format)

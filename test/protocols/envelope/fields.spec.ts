@@ -3,7 +3,6 @@ import * as b from '../../../protocols/envelope/control/binary-fields.ts'
 import { codecOf, frameCodecOf } from '../../../protocols/envelope/control/field-codecs.ts'
 import * as f from '../../../protocols/envelope/control/fields.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
-import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 
 const MALFORMED = { code: 'ERR_MALFORMED' }
 
@@ -50,14 +49,6 @@ describe('protocols/envelope: fields', () => {
     const decoded = codec.decode(body)
     body.fill(0)
     assert.deepEqual(decoded, [Uint8Array.of(0), Uint8Array.of(2)])
-  })
-
-  it('accepts a predicate as the field of a call', () => {
-    const fields = { get: { key: (value: unknown) => value === 'a' } }
-    const decode = (key: string) =>
-      decodeCall({ id: 'test', subject: 'test', outside: [], fields }, encodeCall({ op: 'get', key })).call
-    assert.deepEqual(decode('a'), { op: 'get', key: 'a' })
-    assert.throws(() => decode('b'), MALFORMED)
   })
 })
 

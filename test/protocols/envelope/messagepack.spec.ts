@@ -20,7 +20,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('', 'nothing')
   })
 
-  it('rejects msgpackr extensions that the protocol does not use', () => {
+  it('rejects the extensions that the protocol does not use', () => {
     refuses('d4 72 40 91 a1 61 01', 'record definition, which compiles code')
     refuses('d5 72 40 00 91 a1 61 01', 'record definition of two bytes')
     refuses('d6 69 00000001 90', 'reference id')

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { pack as packAny } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeMessage, encodeMessage } from '../../../protocols/overlay/codec.ts'
 import { KIND, MAX_FRAME_BYTES } from '../../../protocols/overlay/constants.ts'
@@ -10,11 +11,9 @@ import { decodeSignedRecord, encodeRecord, encodeSignedRecord } from '../../../p
 const count = fc.maxSafeNat()
 const peer = fc.string({ minLength: 1, maxLength: 60 })
 const state = fc.constantFrom('alive' as const, 'suspect' as const, 'dead' as const, 'left' as const)
-/** msgpackr renames this key. No announced value uses it. */
 const value = fc
   .jsonValue({ maxDepth: 4 })
   .map((json) => JSON.stringify(json))
-  .filter((text) => !text.includes('__proto__'))
   .map((text) => JSON.parse(text) as unknown)
 
 const digest = fc.record({
@@ -138,7 +137,17 @@ describe('overlay codec', () => {
     assert.throws(() => unpack(deep), { code: 'ERR_MALFORMED' })
     assert.throws(() => unpack(Uint8Array.of(0xd4, 0x72, 0x40)), { code: 'ERR_MALFORMED' })
     assert.throws(() => unpack(Uint8Array.of(1, 1)), { code: 'ERR_MALFORMED' })
+    assert.throws(() => unpack(Uint8Array.of(...Array(17).fill(0x91), 1)), { code: 'ERR_MALFORMED' })
+    for (const other of [[undefined], 2n ** 64n, new Set([1]), Float32Array.of(1)])
+      assert.throws(() => unpack(packAny(other)), { code: 'ERR_MALFORMED' })
     assert.deepEqual(unpack(pack(new Date(5))), new Date(5))
+  })
+
+  it('writes undefined as nil, reads 64-bit integers as numbers, and copies bytes', () => {
+    const bytes = pack([{ absent: undefined }, 2n ** 40n, 2n ** 60n, Uint8Array.of(7)])
+    const read = unpack(bytes)
+    bytes.fill(0)
+    assert.deepEqual(read, [{ absent: null }, 2 ** 40, 2n ** 60n, Uint8Array.of(7)])
   })
 
   it('refuses an unknown kind, a record of another member, and versions that do not rise', () => {

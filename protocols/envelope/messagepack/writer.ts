@@ -1,12 +1,14 @@
 /**
- * Single-pass MessagePack encoder for JSON-like values, bytes and typed arrays. Other types, values that need a tagged
- * form and deep nesting fall back to messagepack.ts, which writes the same bytes but first surveys the value.
+ * Single-pass MessagePack encoder. It gives up at a value that is invalid, needs a tagged form or nests deeply. The
+ * caller then validates and converts that value, and passes it again as *prepared*.
  */
 
-import { isBytes } from '../values/kinds.ts'
+import { twosComplement } from '../bytes/twos-complement.ts'
+import { isBytes, MAX_WIRE_DEPTH, TAG_LIKE } from '../values/kinds.ts'
 import { isTypedArray, TYPED_ARRAY_KEY, tagTypedArray } from '../values/typed-arrays.ts'
+import { Extension, encodeTimestamp } from './extensions.ts'
 
-/** Deeper values are rare, and the fallback enforces the real limit. */
+/** The depth of a value that is not prepared. Deeper values are rare, and a low limit ends a cycle early. */
 const MAX_LEVELS = 32
 /** Up to this length, a loop is faster than a call into native code. */
 const SHORT_TEXT = 31
@@ -25,20 +27,22 @@ let target: Uint8Array = NO_SLAB
 let targetView = NO_VIEW
 let origin = 0
 let position = 0
-/** Guards the module state against a getter that calls the encoder re-entrantly. */
+let isPrepared = false
+/** True while a value is being written. A getter of that value may call the encoder again. */
 let busy = false
 
-/** Returns bytes that the caller owns, or undefined if the value is not plain. */
-export function writePlain(value: unknown): Uint8Array | undefined {
-  if (busy) return undefined
+/** Returns bytes that the caller owns, or undefined if the encoder has given up. */
+export function writeValue(value: unknown, prepared: boolean): Uint8Array | undefined {
+  if (busy) return writeApart(value, prepared, { bytes: NO_SLAB, view: NO_VIEW })
   busy = true
+  isPrepared = prepared
   try {
-    if (!write(value, 0)) return undefined
+    if (!write(value, prepared ? MAX_WIRE_DEPTH : MAX_LEVELS)) return undefined
     const bytes = new Uint8Array(target.buffer, origin, position - origin)
     origin = position
     return bytes
   } catch {
-    // A getter or proxy threw. The fallback encoder reports it.
+    // A getter or proxy threw. The caller's validation reports it.
     return undefined
   } finally {
     if (target.length > MAX_SHARED_BYTES) {
@@ -51,23 +55,30 @@ export function writePlain(value: unknown): Uint8Array | undefined {
   }
 }
 
-/** The slab of `writeTransient`, which every value overwrites. */
-let scratch: Uint8Array = NO_SLAB
-let scratchView = NO_VIEW
+interface Slab {
+  bytes: Uint8Array
+  view: DataView
+}
 
-/** Like `writePlain`, but the next call may overwrite the result. It leaves nothing for the collector. */
+/** The slab of `writeTransient`, which every value overwrites. */
+const scratch: Slab = { bytes: NO_SLAB, view: NO_VIEW }
+
+/** Like `writeValue`, but the next call may overwrite the result. It leaves nothing for the collector. */
 export function writeTransient(value: unknown): Uint8Array | undefined {
-  if (busy) return undefined
-  const [shared, sharedView, used] = [target, targetView, origin]
-  target = scratch
-  targetView = scratchView
+  return busy ? writeValue(value, false) : writeApart(value, false, scratch)
+}
+
+/** Writes at the start of `slab`, which grows as needed, and leaves the module's state as it was. */
+function writeApart(value: unknown, prepared: boolean, slab: Slab): Uint8Array | undefined {
+  const outer = { target, targetView, origin, position, isPrepared, busy }
+  target = slab.bytes
+  targetView = slab.view
   origin = position = 0
-  const bytes = writePlain(value)
-  scratch = target
-  scratchView = targetView
-  target = shared
-  targetView = sharedView
-  origin = position = used
+  busy = false
+  const bytes = writeValue(value, prepared)
+  slab.bytes = target
+  slab.view = targetView
+  ;({ target, targetView, origin, position, isPrepared, busy } = outer)
   return bytes
 }
 
@@ -88,7 +99,8 @@ function grow(bytes: number): void {
   position = written
 }
 
-function write(value: unknown, level: number): boolean {
+/** `levels` is the depth of containers that the value may still have. */
+function write(value: unknown, levels: number): boolean {
   switch (typeof value) {
     case 'string':
       return writeText(value)
@@ -98,22 +110,26 @@ function write(value: unknown, level: number): boolean {
     case 'boolean':
       return writeByte(value ? 0xc3 : 0xc2)
     case 'undefined':
-      return writeByte(0xd4) && writeByte(0) && writeByte(0)
+      return writeByte(0xd4) && writeByte(Extension.undefined) && writeByte(0)
     case 'object':
       if (value === null) return writeByte(0xc0)
-      return level < MAX_LEVELS && writeInside(value, level)
+      return levels > 0 && writeInside(value, levels)
+    case 'bigint':
+      return writeBigint(value)
     default:
       return false
   }
 }
 
-function writeInside(value: object, level: number): boolean {
+function writeInside(value: object, levels: number): boolean {
   const prototype = Object.getPrototypeOf(value)
-  if (prototype === Object.prototype) return writeMembers(value as Record<string, unknown>, level)
-  if (prototype === Array.prototype) return Array.isArray(value) && writeItems(value, level)
+  if (prototype === Object.prototype || prototype === null)
+    return writeMembers(value as Record<string, unknown>, levels)
+  if (prototype === Array.prototype) return Array.isArray(value) && writeItems(value, levels)
   if (isBytes(value)) return writeBytes(value)
+  if (prototype === Date.prototype) return writeDate((value as Date).getTime())
   if (!isTypedArray(value)) return false
-  return writeByte(0x81) && writeText(TYPED_ARRAY_KEY) && writeItems(tagTypedArray(value)[TYPED_ARRAY_KEY], level + 1)
+  return writeByte(0x81) && writeText(TYPED_ARRAY_KEY) && writeItems(tagTypedArray(value)[TYPED_ARRAY_KEY], levels - 1)
 }
 
 function writeByte(byte: number): true {
@@ -195,7 +211,36 @@ function writeBytes(bytes: Uint8Array): true {
   return true
 }
 
-function writeItems(items: readonly unknown[], level: number): boolean {
+function writeDate(ms: number): boolean {
+  return !Number.isNaN(ms) && writeExtension(Extension.timestamp, encodeTimestamp(ms))
+}
+
+function writeBigint(value: bigint): true {
+  const isSigned = BigInt.asIntN(64, value) === value
+  if (!isSigned && BigInt.asUintN(64, value) !== value) {
+    // Stored digests cover these bytes, so the padding to whole words must stay.
+    const unit = BigInt.asIntN(65_537, value) === value ? 8 : 1
+    return writeExtension(Extension.bigint, twosComplement(value, unit))
+  }
+  reserve(9)
+  target[position] = isSigned ? 0xd3 : 0xcf
+  targetView.setBigUint64(position + 1, value)
+  position += 9
+  return true
+}
+
+function writeExtension(type: number, body: Uint8Array): true {
+  const { length } = body
+  reserve(MAX_HEADER + 1 + length)
+  if (length === 4 || length === 8 || length === 16) target[position++] = 0xd6 + (length >> 3)
+  else position = writeSized(position, 0xc7, length, lengthSize(length))
+  target[position++] = type
+  target.set(body, position)
+  position += length
+  return true
+}
+
+function writeItems(items: readonly unknown[], levels: number): boolean {
   const { length } = items
   reserve(MAX_HEADER)
   if (length < 0x10) target[position++] = 0x90 | length
@@ -205,7 +250,7 @@ function writeItems(items: readonly unknown[], level: number): boolean {
     const item = items[i]
     // Sparse arrays are not supported.
     if (item === undefined && !(i in items)) return false
-    if (!write(item, level + 1)) return false
+    if (!write(item, levels - 1)) return false
   }
   return true
 }
@@ -251,20 +296,21 @@ function writeFractions(items: readonly unknown[], from: number, end: number, vi
   return i
 }
 
-function writeMembers(value: Record<string, unknown>, level: number): boolean {
+function writeMembers(value: Record<string, unknown>, levels: number): boolean {
   const offset = position - origin
   let count = 0
-  let mayBeTag = false
+  let isTagLike = false
   writeByte(0x80)
   for (const key in value) {
-    if (key === '__proto__' || !Object.hasOwn(value, key)) return false
-    if (count++ === 0) mayBeTag = key.charCodeAt(0) === 0x24
-    if (!writeText(key) || !write(value[key], level + 1)) return false
+    if (!Object.hasOwn(value, key)) continue
+    if (key === '__proto__') return false
+    if (count++ === 0) isTagLike = key.charCodeAt(0) === 0x24 && TAG_LIKE.test(key)
+    if (!writeText(key) || !write(value[key], levels - 1)) return false
   }
   if (count < 0x10) target[origin + offset] = 0x80 | count
   else widenMapHeader(offset, count)
-  // An object whose only key starts with `$` may have to be escaped.
-  return !(mayBeTag && count === 1)
+  // A user's object that looks like a tagged form must be escaped first.
+  return !(isTagLike && count === 1) || isPrepared
 }
 
 function widenMapHeader(offset: number, count: number): void {

@@ -1,12 +1,29 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { pack, packInto, unpack, unpackCopy } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { Packr } from 'msgpackr'
+import {
+  pack,
+  packInto,
+  packTransient,
+  unpack,
+  unpackCopy
+} from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { Kind, survey } from '../../../protocols/envelope/values/kinds.ts'
+import { lift, lower } from '../../../protocols/envelope/values/tags.ts'
 import { codePoint } from '../../kit/code-points.ts'
 import { data } from './arbitraries.ts'
 
-/** Forces any enclosing value onto the general codec. */
-const OTHER = 1n
-const OTHER_BYTES = pack(OTHER)
+/** An independent implementation. Stored digests depend on the exact bytes, so these must not change. */
+const library = new Packr({
+  useRecords: false,
+  variableMapSize: true,
+  useBigIntExtension: true,
+  useToJSON: false,
+  mapsAsObjects: true,
+  int64AsType: 'bigint'
+})
+const REFUSED = Kind.refused | Kind.loneSurrogate
+const TAGGED = Kind.minusZero | Kind.protoKey
 
 const key = fc.stringMatching(/^[a-z$_]{0,12}$/)
 /** Mostly plain values, including boundary cases. */
@@ -46,15 +63,12 @@ const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
   )
 })).value
 
-/** Encodes with the general codec by wrapping the value in a non-plain array. */
-function otherwise(value: unknown): Uint8Array {
-  const bytes = pack([value, OTHER])
-  return bytes.subarray(1, bytes.length - OTHER_BYTES.length)
+function packWithLibrary(value: unknown): Uint8Array {
+  return new Uint8Array(library.pack(lift(value, TAGGED)))
 }
 
-/** The general decoder's result or rejection. */
-function readOtherwise(bytes: Uint8Array): unknown {
-  return (unpack(Buffer.concat([Uint8Array.of(0x92), bytes, OTHER_BYTES])) as unknown[])[0]
+function unpackWithLibrary(bytes: Uint8Array): unknown {
+  return lower(library.unpack(new Uint8Array(bytes)))
 }
 
 function outcome(read: () => unknown): unknown {
@@ -65,22 +79,21 @@ function outcome(read: () => unknown): unknown {
   }
 }
 
-describe('envelope: plain MessagePack', () => {
+describe('envelope: MessagePack codec', () => {
   for (const [name, values] of [
     ['plain data', plain],
     ['any data', data]
   ] as const) {
-    it(`matches the general codec: ${name} [slow]`, () => {
+    it(`matches msgpackr: ${name} [slow]`, () => {
       fc.assert(
         fc.property(values, (value) => {
           const bytes = outcome(() => pack(value))
-          assert.deepEqual(
-            bytes,
-            outcome(() => new Uint8Array(otherwise(value)))
-          )
+          assert.equal(typeof bytes === 'string', (survey(value) & REFUSED) !== 0)
           if (typeof bytes === 'string') return
           const packed = (bytes as { value: Uint8Array }).value
-          assert.deepEqual(unpack(packed), readOtherwise(packed))
+          assert.deepEqual(packed, packWithLibrary(value))
+          assert.deepEqual(packTransient(value), packed)
+          assert.deepEqual(unpack(packed), unpackWithLibrary(packed))
           assert.deepEqual(unpackCopy(Buffer.concat([Uint8Array.of(0), packed]), 1), unpack(packed))
           const room = new Uint8Array(packed.length + 2)
           assert.equal(packInto(value, room, 2), room.length)
@@ -92,7 +105,7 @@ describe('envelope: plain MessagePack', () => {
     })
   }
 
-  it('accepts and rejects the same bytes as the general decoder [slow]', () => {
+  it('reads damaged bytes as msgpackr does, or rejects them [slow]', () => {
     const damaged = fc.tuple(plain, fc.nat(), fc.nat({ max: 255 })).map(([value, at, byte]) => {
       const bytes = new Uint8Array(outcome(() => pack(value)) instanceof Object ? pack(value) : [0xc0])
       bytes[at % bytes.length] = byte
@@ -101,30 +114,30 @@ describe('envelope: plain MessagePack', () => {
     fc.assert(
       fc.property(fc.oneof(damaged, fc.uint8Array({ minLength: 1, maxLength: 24 })), (bytes) => {
         const read = outcome(() => unpack(bytes))
-        const whole = outcome(() => readOtherwise(bytes))
-        // Extra or incomplete values are rejected here, but would shift the wrapper array's elements.
-        if (typeof read === 'string') return
-        assert.deepEqual(read, whole)
+        if (typeof read === 'string') assert.equal(read, 'ERR_MALFORMED')
+        // The library rounds a timestamp that is finer than 1 ms.
+        else if ((survey((read as { value: unknown }).value) & Kind.date) === 0)
+          assert.deepEqual(read, { value: unpackWithLibrary(bytes) })
       }),
       { numRuns: 5_000 }
     )
   })
 
-  it('matches the general codec at each size of header, across slabs [slow]', () => {
+  it('matches msgpackr at each size of header, across slabs [slow]', () => {
     for (const length of [15, 16, 31, 32, 255, 256, 2_731, 8_192, 21_846, 65_535, 65_536]) {
       const numbers = Array.from({ length }, (_, i) => (i % 700 === 699 ? i : i + 0.5))
       const members = Object.fromEntries(numbers.map((number, i) => [`k${i}`, number]))
       for (const part of ['a'.repeat(length), '€'.repeat(length), new Uint8Array(length).fill(7), numbers, members]) {
         const value = { before: 'x', part, after: true }
         const bytes = pack(value)
-        assert.equal(Buffer.compare(bytes, otherwise(value)), 0, `${typeof part} of ${length}`)
+        assert.equal(Buffer.compare(bytes, packWithLibrary(value)), 0, `${typeof part} of ${length}`)
         assert.deepEqual(unpack(bytes), value)
       }
     }
   })
 
-  it('copies byte arrays on request, on both paths', () => {
-    for (const other of [1, OTHER]) {
+  it('copies byte arrays on request, also within a tagged form or one that only looks like it', () => {
+    for (const other of [1, new Set([Uint8Array.of(4)]), { $typedArray: ['other', Uint8Array.of(5)] }]) {
       const value = { bytes: Uint8Array.of(1), vector: Float32Array.of(2), later: Uint8Array.of(3), other }
       const bytes = pack(value)
       const copy = unpackCopy(bytes)
@@ -147,6 +160,35 @@ describe('envelope: plain MessagePack', () => {
     for (const bytes of outer) assert.deepEqual(unpack(bytes), { before: 1, between: 2, after: 'y'.repeat(20) })
     for (const [i, bytes] of inner.entries())
       assert.deepEqual(unpack(bytes), i % 2 === 0 ? { inner: 'x'.repeat(20) } : new Uint8Array(6_000))
+  })
+
+  it('matches msgpackr at the bounds of dates and bigints', () => {
+    const dates = [0, 1, -1, 1_000, -1_000, 2 ** 32 * 1_000 - 1, 2 ** 32 * 1_000, 8.64e15, -8.64e15].map(
+      (ms) => new Date(ms)
+    )
+    const powers = [0n, 63n, 64n, 127n, 128n, 2_039n, 2_047n].map((bits) => 2n ** bits)
+    for (const value of [...dates, ...powers.flatMap((n) => [n - 1n, n, -n, -n - 1n])]) {
+      assert.deepEqual(pack(value), packWithLibrary(value), String(value))
+      assert.deepEqual(unpack(pack(value)), value)
+    }
+  })
+
+  it('reads the forms that only other writers use', () => {
+    const read = (hex: string) => unpack(Buffer.from(hex, 'hex'))
+    assert.equal(read('ca3fc00000'), 1.5)
+    assert.equal(read('d442ff'), -1n)
+    assert.deepEqual(read('df00000001db000000016101'), { a: 1 })
+    assert.deepEqual(read('d7ff0000000300000000'), new Date(3 * 2 ** 32 * 1_000))
+  })
+
+  it('refuses a value that becomes invalid after its validation', () => {
+    let reads = 0
+    const value = {
+      get changing() {
+        return ++reads === 2 ? 1 : Symbol()
+      }
+    }
+    assert.throws(() => pack(value), { code: 'ERR_UNREPRESENTABLE' })
   })
 
   it('returns independent bytes for each call', () => {
