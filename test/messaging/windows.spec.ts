@@ -158,7 +158,7 @@ describe('a message that arrives at a full queue', () => {
       send: (kind: number) => void sent.push(kind === Kind.pause ? 'pause' : 'resume')
     }
     const come = (type: string, queue: PausedSenders, priority?: string): void => {
-      const message = { attributes: { type, routing: { target: 'worker', priority } } }
+      const message = { attributes: { source: 'urn:sender', type, routing: { target: 'worker', priority } } }
       new RemoteInbound(link as never, undefined, message as never, 0, 1, 0).pause(queue)
     }
     const [one, other] = [new PausedSenders(), new PausedSenders()]
