@@ -18,8 +18,6 @@ const HELLO = f.map({
   compressions: f.optional(f.list(f.unchecked<Compression>())),
   /** The sender's runtime, such as 'javascript' or 'beam'. */
   runtime: f.unchecked<string | undefined>(),
-  /** Optional protocol extensions that its sender implements. */
-  features: f.unchecked<readonly string[] | undefined>(),
   /** Whether the sender accepts resumable streams. Default: false. */
   resumes: f.optional(f.flag),
   /** The random id of the sender's store. It changes when the node starts with an empty disk. */
