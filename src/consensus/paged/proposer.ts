@@ -62,10 +62,6 @@ export abstract class Proposer<Section> {
     this.disks = components.disks
   }
 
-  get version(): number {
-    return 4
-  }
-
   get isCommitting(): boolean {
     return this.#inFlight > 0
   }

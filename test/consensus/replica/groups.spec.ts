@@ -121,13 +121,15 @@ describe('an incoming message', () => {
     const { replica, replicas, sent } = await lone()
     const vote = { kind: 'vote', group: 'alone', term: 1, pre: true, force: false, lastIndex: 9, lastTerm: 1 } as const
     const { kind, body } = encodeMessage(vote)
-    const receiveFrom = async (peer: string) => {
-      replicas.frame({ peer, direction: 'inbound' } as Link, kind, body)
+    const receiveFrom = async (peer: string, reader: object = { store: '0'.repeat(32) }) => {
+      replicas.frame({ peer, direction: 'inbound', reader } as Link, kind, body)
       await new Promise((resolve) => setImmediate(resolve))
     }
     await receiveFrom('stranger')
-    assert.deepEqual(sent, [])
+    assert.deepEqual(sent.splice(0), [{ to: 'stranger', kind: Kind.stores }])
     replica.allowPeers(['b'])
+    await receiveFrom('b', {})
+    assert.deepEqual(sent, [], 'a peer without a store is no member')
     await receiveFrom('b')
     assert.deepEqual(sent, [{ to: 'b', kind: Kind.voteReply }])
   })

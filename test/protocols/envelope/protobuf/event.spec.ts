@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import fc from 'fast-check'
 import { decode, encode } from '../../../../protocols/envelope/codec.ts'
 import { createMessage, type MessageAttributes } from '../../../../protocols/envelope/message/create.ts'
-import { encodeValue } from '../../../../protocols/envelope/protobuf/index.ts'
+import { decodeEvent, encodeValue } from '../../../../protocols/envelope/protobuf/index.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { message } from '../arbitraries.ts'
 import { schema, schemaOf } from './schema.ts'
@@ -107,6 +107,13 @@ describe('envelope: CloudEvents in Protobuf', () => {
     assert.deepEqual(attributes.where, { ce_string: '/y' })
     assert.deepEqual(attributes.at, { ce_timestamp: { seconds: '-1' } })
     assert.deepEqual(Object.keys(attributes.raw), ['ce_bytes'])
+  })
+
+  it('reject a truncated varint of any length', () => {
+    for (let length = 0; length < 10; length++) {
+      const bytes = Uint8Array.of(15 << 3, ...Array(length).fill(0x80))
+      assert.throws(() => decodeEvent(bytes), { code: 'ERR_MALFORMED' })
+    }
   })
 
   it('reject malformed input [slow]', () => {
