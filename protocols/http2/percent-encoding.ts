@@ -1,4 +1,4 @@
-/** Decodes the percent-encoded UTF-8 of header values, queries and forms. */
+/** Decodes the percent-encoded UTF-8 of paths, header values, queries and forms. */
 
 const ESCAPES = /(?:%[0-9a-f]{2})+/gi
 /** Each character of UTF-8 beyond ASCII has one of these bytes, and no letter of Latin-1 does. */
@@ -19,6 +19,15 @@ export function decodeEscapes(text: string): string | undefined {
  */
 export function decodeHeadValue(text: string): string | undefined {
   return AMBIGUOUS.test(text) ? undefined : decodeEscapes(text)
+}
+
+/** Returns an empty string for a segment of a path that is invalid. There, each `%` must start an escape. */
+export function decodeSegment(segment: string): string {
+  try {
+    return AMBIGUOUS.test(segment) ? '' : decodeURIComponent(segment)
+  } catch {
+    return ''
+  }
 }
 
 /** Splits a query or a form into its names and values, which keep their escapes. */

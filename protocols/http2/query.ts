@@ -102,6 +102,7 @@ const SELECTOR = {
   resource: ['string', "A resource in the steps' uses, such as tokens"]
 } as const
 
+/** The sets of parameters that the routes name. The flags of `phoenix jobs` use some of them too. */
 export const PARAMETERS = {
   agents: {
     describe: ['boolean', 'Describe the agents and operations that the caller may use. The other parameters need it'],

@@ -3,53 +3,9 @@
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { MeshError } from '../errors.ts'
 import { type MemberTypes, parseMembers } from './members.ts'
-
-const JOB_ROUTES = ['result', 'events', 'cancel', 'retry'] as const
-/** They are not under `/jobs`, where any segment may be the name of an agent or the id of a job. */
-const MESH_ROUTES = [
-  'schedules',
-  'pauses',
-  'limits',
-  'holds',
-  'counts',
-  'failures',
-  'retry-all',
-  'cancel-all',
-  'purge'
-] as const
-
-export type ReplicatedRoute =
-  | { readonly kind: 'list' }
-  | { readonly kind: 'submit'; readonly agent: string }
-  | { readonly kind: 'record' | (typeof JOB_ROUTES)[number]; readonly agent: string; readonly id: string }
-  | { readonly kind: 'notify'; readonly agent: string; readonly id: string; readonly name: string }
-  | { readonly kind: (typeof MESH_ROUTES)[number] }
-  | { readonly kind: 'schedule' | 'run' | 'pause'; readonly name: string }
+import { decodeSegment } from './percent-encoding.ts'
 
 export const REPLICATED_PREFIX = '/replicated/'
-
-/** `path` starts with the prefix and has no query string. Returns undefined for an unknown path. */
-export function replicatedRouteOf(path: string): ReplicatedRoute | undefined {
-  const [collection, ...segments] = path.slice(REPLICATED_PREFIX.length).split('/')
-  const names = segments.map(fromSegment)
-  if (names.includes('') || names.length > 4) return undefined
-  const [name, id, last, notification] = names
-  if (notification !== undefined)
-    return collection === 'jobs' && last === 'notify'
-      ? { kind: 'notify', agent: name!, id: id!, name: notification }
-      : undefined
-  if (name === undefined) {
-    const kind = collection === 'jobs' ? 'list' : MESH_ROUTES.find((each) => each === collection)
-    return kind && { kind }
-  }
-  if (collection === 'pauses' && id === undefined) return { kind: 'pause', name }
-  if (collection === 'schedules' && id === undefined) return { kind: 'schedule', name }
-  if (collection === 'schedules' && id === 'run' && last === undefined) return { kind: 'run', name }
-  if (collection !== 'jobs') return undefined
-  if (id === undefined) return { kind: 'submit', agent: name }
-  const kind = last === undefined ? 'record' : JOB_ROUTES.find((each) => each === last)
-  return kind && { kind, agent: name, id }
-}
 
 export function jobPath(agent: string, id: string): string {
   return `${REPLICATED_PREFIX}jobs/${toSegment(agent)}/${toSegment(id)}`
@@ -61,13 +17,8 @@ function toSegment(name: string): string {
 }
 
 /** Returns an empty string for an invalid escape. */
-function fromSegment(segment: string): string {
-  if (segment === '@.' || segment === '@..') return segment.slice(1)
-  try {
-    return decodeURIComponent(segment)
-  } catch {
-    return ''
-  }
+export function fromSegment(segment: string): string {
+  return segment === '@.' || segment === '@..' ? segment.slice(1) : decodeSegment(segment)
 }
 
 /** A client's position in the events of a job. */

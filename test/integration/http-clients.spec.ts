@@ -4,8 +4,8 @@ import { cp } from 'node:fs/promises'
 import { get } from 'node:https'
 import { connect } from 'node:net'
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents'
-import { routeOf } from '../../protocols/http2/resources.ts'
 import { openApiDocument } from '../../src/gateways/http2/openapi/openapi.ts'
+import { matchPath } from '../../src/gateways/http2/routes/table.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { plainNode } from '../kit/plain-http.ts'
@@ -188,7 +188,7 @@ describe('ordinary HTTP clients', () => {
     ]) as typeof served
     const generic = Object.keys(served.paths).filter((path) => !/^\/agents\/[^{]/.test(path))
     assert.deepEqual(Object.keys(paths), [...generic, '/agents/a%20b/requests/x%2Fy'])
-    for (const path of Object.keys({ ...paths, ...served.paths })) assert.ok(routeOf(path), path)
+    for (const path of Object.keys({ ...paths, ...served.paths })) assert.ok(matchPath(path), path)
     assert.deepEqual(paths['/agents/a%20b/requests/x%2Fy'].post.requestBody.content['application/json'].schema, input)
   })
 

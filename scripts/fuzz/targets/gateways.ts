@@ -23,9 +23,9 @@ import { fromPlain } from '../../../protocols/http2/plain.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/query.ts'
 import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
-import { routeOf } from '../../../protocols/http2/resources.ts'
 import { restoreRequest } from '../../../src/gateways/a2a/conventions.ts'
 import { parsePrefix } from '../../../src/gateways/http2/public-url.ts'
+import { matchPath } from '../../../src/gateways/http2/routes/table.ts'
 import { unqualify } from '../../../src/gateways/mcp/catalog/resource-owners.ts'
 import { repairTool } from '../../../src/gateways/mcp/host/list-repair.ts'
 import {
@@ -237,7 +237,7 @@ export const gateways: readonly Target[] = [
   }),
   target({
     name: 'HTTP path',
-    read: (input) => routeOf(text(input)),
+    read: (input) => matchPath(text(input))?.names,
     inputs: [
       '/agents/a%20b/requests',
       '/jobs/a/commands',

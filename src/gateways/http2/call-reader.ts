@@ -13,10 +13,7 @@ import type { RequestOptions, SendOptions } from '../../messaging/types.ts'
 import type { HttpExchange } from './listener/exchange.ts'
 import { preferencesOf, publishOptionsOf, requestOptionsOf, sendOptionsOf } from './options.ts'
 
-export interface CallRoute {
-  readonly kind: 'messages' | 'requests' | 'streams' | 'topic' | 'submit'
-  readonly type?: string
-}
+export type CallKind = 'messages' | 'requests' | 'streams' | 'topic' | 'submit'
 
 /** One send, request or publication that a client asks for. */
 export interface HttpCall extends Pick<Message, 'source' | 'data' | 'trace' | 'routing'> {
@@ -53,13 +50,12 @@ export class CallReader {
     return path.includes('durable=replicated') || (this.#replicatesIds && headers['idempotency-key'] !== undefined)
   }
 
-  /** `body` is undefined if it is streamed. */
-  all(route: CallRoute, exchange: HttpExchange, body: Uint8Array | undefined): HttpCall[] {
+  /** `body` is undefined if it is streamed. `type` is the one in the path, which only a plain call uses. */
+  all(kind: CallKind, exchange: HttpExchange, body: Uint8Array | undefined, type?: string): HttpCall[] {
     const { headers } = exchange
-    if (isPlainCall(headers)) return [this.#plain(route, exchange, body ?? NOTHING)]
+    if (isPlainCall(headers)) return [this.#plain(kind, exchange, body ?? NOTHING, type)]
     const now = this.#clock.now()
     const prefer = preferencesOf(headers)
-    const { kind } = route
     const optionsOf = OPTIONS_OF[kind]
     // An event has no attribute for some options of a job, such as its delay.
     let query = kind === 'submit' ? this.#queryOf(kind, exchange.path) : undefined
@@ -76,14 +72,14 @@ export class CallReader {
     })
   }
 
-  one(route: CallRoute, exchange: HttpExchange, body: Uint8Array | undefined): HttpCall {
-    const calls = this.all(route, exchange, body)
+  one(kind: CallKind, exchange: HttpExchange, body: Uint8Array | undefined, type?: string): HttpCall {
+    const calls = this.all(kind, exchange, body, type)
     if (calls.length !== 1) throw new MeshError('ERR_INVALID_MESSAGE', 'A request must contain exactly one event')
     if (calls[0]!.options.type !== undefined) return calls[0]!
     throw new MeshError('ERR_INVALID_MESSAGE', 'A request needs a type. Add ?type=… to the URL, or send a CloudEvent.')
   }
 
-  #queryOf(kind: CallRoute['kind'], path: string): HttpCall['options'] {
+  #queryOf(kind: CallKind, path: string): HttpCall['options'] {
     if (path === this.#lastPath) return this.#lastQuery
     const query: Record<string, unknown> = parseQuery(path, PARAMETERS[kind])
     if (typeof query.at === 'string') query.at = parseTime(query.at)
@@ -94,7 +90,7 @@ export class CallReader {
     return query
   }
 
-  #plain({ kind, type }: CallRoute, { path, headers, limit }: HttpExchange, body: Uint8Array): HttpCall {
+  #plain(kind: CallKind, { path, headers, limit }: HttpExchange, body: Uint8Array, type?: string): HttpCall {
     const options: HttpCall['options'] = { type, datacontenttype: plainTypeOf(headers, body) }
     Object.assign(options, this.#queryOf(kind, path))
     const { async, wait } = preferencesOf(headers)

@@ -1,70 +1,29 @@
-/** Routes the HTTP gateway's requests and turns them into sends, requests, publications, subscriptions and jobs. */
+/** Checks and authenticates the HTTP gateway's requests, and passes each to its route or mount. */
 
-import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
-import { gridValidationResponse, isGridValidation } from '../../../protocols/http2/event-grid.ts'
-import { type EventContent, modeOf, replyToHttp, toHttp } from '../../../protocols/http2/events.ts'
-import { isPlainCall, toPlain } from '../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
-import { jobPath } from '../../../protocols/http2/replicated-jobs.ts'
-import { type Resource, type Route, routeOf } from '../../../protocols/http2/resources.ts'
-import { Cancellation } from '../../base/cancellation.ts'
-import type { PublishOptions } from '../../pubsub/common/types.ts'
 import { CallsInFlight } from '../calls-in-flight.ts'
 import type { GatewayComponents, MeshNeed } from '../gateway.ts'
 import type { RefusalReporter } from '../refusal-reporter.ts'
+import { AgentCalls } from './agent-calls.ts'
 import { AgentListing } from './agent-listing.ts'
 import { BrowserGuard } from './browser-guard.ts'
-import { CallReader, type CallRoute, type HttpCall } from './call-reader.ts'
 import { type Http2Config, hasCredentials } from './config.ts'
 import { applyCors } from './cors.ts'
-import { inTrace } from './in-trace.ts'
-import type { HttpExchange, ResponseHeaders } from './listener/exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 import { type HttpCaller, type HttpMount, isMountedAt, serveMount } from './mount.ts'
 import type { ProtectedResource } from './oauth/protected-resource.ts'
 import { openApiDocument } from './openapi/openapi.ts'
-import { targetOf } from './options.ts'
 import { ProxyAgents } from './proxy-agents.ts'
 import type { PublicUrl } from './public-url.ts'
 import { refuse, usageProblem } from './refuse.ts'
-import { jobIdOf, requestAsJob } from './replicated/calls.ts'
-import { JobRoutes, serveJobRoute } from './replicated/job-routes.ts'
-import { SseSubscription } from './sse-subscription.ts'
-import { acceptsEvents, StreamingRequests } from './streaming-requests.ts'
+import { JobRoutes } from './replicated/job-routes.ts'
+import type { PathNames, Route, RouteServices } from './routes/route.ts'
+import { matchPath, type PathMatch } from './routes/table.ts'
 import { WorkerRoutes } from './workers/worker-routes.ts'
 
-const METHODS: Record<Route['kind'], readonly string[]> = {
-  messages: ['POST'],
-  requests: ['POST'],
-  streams: ['POST'],
-  jobs: ['POST'],
-  job: ['POST'],
-  channel: ['GET'],
-  topic: ['GET', 'POST'],
-  submit: ['POST'],
-  list: ['GET'],
-  record: ['GET'],
-  result: ['GET'],
-  events: ['GET'],
-  cancel: ['POST'],
-  retry: ['POST'],
-  notify: ['POST'],
-  failures: ['GET'],
-  'retry-all': ['POST'],
-  'cancel-all': ['POST'],
-  purge: ['POST'],
-  counts: ['GET'],
-  limits: ['GET', 'PUT', 'DELETE'],
-  holds: ['DELETE'],
-  pauses: ['GET'],
-  pause: ['PUT', 'DELETE'],
-  run: ['POST'],
-  schedules: ['GET'],
-  schedule: ['GET', 'PUT', 'DELETE'],
-  agents: ['GET', 'HEAD'],
-  health: ['GET', 'HEAD'],
-  openapi: ['GET', 'HEAD']
-}
+const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'DELETE']
 const JSON_BODY = { 'content-type': Media.json }
 const PLAIN = { 'accept-encoding': 'identity' }
 const HOST_ADVICE = 'Use 127.0.0.1 or localhost. Behind a proxy, set transports.http2.publicUrl and tokens.'
@@ -84,50 +43,14 @@ export interface HttpHandlerOptions {
 
 type Serve = (caller: string) => Promise<void> | undefined
 
-/** The receipt for a replicated job. */
-interface Submission {
-  agent: string
-  id: string
-  status: string
-  state: string | undefined
-  location: string
-}
-
-function locationOf({ location }: Submission): ResponseHeaders {
-  return { ...JSON_BODY, location }
-}
-
-function needOf(route: Route, isReplicated: boolean, components: GatewayComponents): MeshNeed {
-  const { kind } = route
-  if (isReplicated && (kind === 'messages' || kind === 'requests')) return 'voters'
-  // A call waits for a reconnecting host within its own timeout.
-  if (kind === 'messages' || kind === 'requests' || kind === 'streams')
-    return components.awaitsReturn(route.agent) ? 'peers' : [route.agent]
-  if (kind === 'agents' || kind === 'openapi') return ['*']
-  return kind === 'topic' || kind === 'jobs' || kind === 'job' || kind === 'channel' ? 'peers' : 'voters'
-}
-
-/** Rethrows an error. The advice of `ERR_NO_DATA_DIR` names an option of the API, so it is replaced with a route. */
-function adviseReplication(cause: unknown, { kind }: CallRoute): never {
-  if (propertyOf(cause, 'code') !== 'ERR_NO_DATA_DIR') throw cause
-  const advice = `add ?durable=replicated${kind === 'topic' ? '' : ', or post it to /replicated/jobs/{agent}'}`
-  const problem = '"prefer: respond-async" needs a node with a dataDir'
-  throw new MeshError('ERR_NO_DATA_DIR', `${problem}. To store the message on the control plane, ${advice}.`, { cause })
-}
-
-/** Each request runs through a proxy agent named after the authenticated caller. */
 export class HttpHandler {
   readonly #components: GatewayComponents
   readonly #options: HttpHandlerOptions
   readonly #proxies: ProxyAgents
-  readonly #streaming: StreamingRequests
-  readonly #listing: AgentListing
   readonly #calls = new CallsInFlight()
   readonly #callEnded = (): void => this.#calls.end()
-  readonly #paths = new Map<string, Route>()
-  readonly #reader: CallReader
-  readonly #workers: WorkerRoutes
-  readonly #jobs: JobRoutes
+  readonly #paths = new Map<string, PathMatch>()
+  readonly #services: RouteServices
   readonly #guard: BrowserGuard
   readonly #origins: readonly string[]
 
@@ -139,12 +62,19 @@ export class HttpHandler {
     this.#options = options
     this.#guard = new BrowserGuard(isPlain && !config.cleartext, HOST_ADVICE, publicUrl)
     this.#origins = config.origins ?? []
-    this.#reader = new CallReader(components.clock, config.idempotency === 'replicated')
-    this.#workers = new WorkerRoutes(components, this.#calls, workers)
-    this.#jobs = new JobRoutes(components, publicUrl)
     this.#proxies = new ProxyAgents(components)
-    this.#listing = new AgentListing(components)
-    this.#streaming = new StreamingRequests(components, this.#proxies, maxBytes)
+    const jobs = new JobRoutes(components, publicUrl)
+    const replicatesIds = config.idempotency === 'replicated'
+    this.#services = {
+      components,
+      maxBytes,
+      inFlight: this.#calls,
+      jobs,
+      workers: new WorkerRoutes(components, this.#calls, workers),
+      calls: new AgentCalls(components, { proxies: this.#proxies, jobs, publicUrl, maxBytes, replicatesIds }),
+      listing: new AgentListing(components),
+      describe: (exchange, caller) => this.#describe(exchange, caller)
+    }
   }
 
   readonly asked = (exchange: HttpExchange): void => {
@@ -157,12 +87,12 @@ export class HttpHandler {
 
   /** Event streams and long polls may never end, so a drain does not wait for them. */
   async drain(): Promise<void> {
-    this.#listing.withdraw()
-    await Promise.all([this.#workers.drain(), this.#calls.drain()])
+    this.#services.listing.withdraw()
+    await Promise.all([this.#services.workers.drain(), this.#calls.drain()])
   }
 
   handOver(): Promise<void> | undefined {
-    return this.#workers.handOver()
+    return this.#services.workers.handOver()
   }
 
   get busy(): boolean {
@@ -170,8 +100,8 @@ export class HttpHandler {
   }
 
   stop(): void {
-    this.#workers.stop()
-    this.#jobs.stop()
+    this.#services.workers.stop()
+    this.#services.jobs.stop()
     this.#options.oauth?.stop()
   }
 
@@ -179,19 +109,22 @@ export class HttpHandler {
     const forbidden = this.#guard.check(exchange, applyCors(exchange, this.#origins))
     if (exchange.over) return undefined
     if (forbidden !== undefined) return this.#refuseClient(exchange, forbidden)
-    const route = this.#routeOf(exchange.path)
-    if (route === undefined) return this.#answerMounted(exchange)
-    if (!METHODS[route.kind].includes(exchange.method)) return this.#answerOtherMethod(exchange, route)
-    if (route.kind === 'health') {
-      this.#calls.assertAccepting()
-      this.#workers.assertStaying()
-      return this.#components.joinGate.check().then(() => exchange.answer(200, JSON_BODY, '{"status":"ok"}'))
-    }
+    const match = this.#match(exchange.path)
+    if (match === undefined) return this.#answerMounted(exchange)
+    const route = match.routes.get(exchange.method)
+    if (route === undefined) return this.#answerOtherMethod(exchange, match)
+    const { need } = route
+    if (need === 'public') return this.#serve(route, exchange, '', match.names)
     return this.#admit(exchange, (caller) =>
-      this.#whenJoined(exchange, needOf(route, this.#reader.mayReplicate(exchange), this.#components), () =>
-        this.#dispatch(exchange, caller, route)
+      this.#whenJoined(exchange, typeof need === 'function' ? need(this.#services, exchange, match.names) : need, () =>
+        this.#serve(route, exchange, caller, match.names)
       )
     )
+  }
+
+  #serve(route: Route, exchange: HttpExchange, caller: string, names: PathNames): Promise<void> | undefined {
+    if (route.delaysDrain) this.#count(exchange)
+    return route.serve(this.#services, exchange, caller, names)
   }
 
   /** A drain waits for a held call, so that its client gets an answer. */
@@ -218,43 +151,9 @@ export class HttpHandler {
     return isDrainRefusal ? this.#refuseAndClose(exchange, error) : refuse(exchange, problemOf(error))
   }
 
-  #dispatch(exchange: HttpExchange, caller: string, route: Route): Promise<void> | undefined {
-    switch (route.kind) {
-      case 'requests':
-      case 'streams':
-        this.#count(exchange)
-        if (route.kind === 'streams' || acceptsEvents(exchange)) return this.#streaming.answer(exchange, caller, route)
-        return this.#request(exchange, caller, route)
-      case 'messages':
-        return this.#each(exchange, route, (call) => this.#send(exchange, caller, route.agent, call))
-      case 'topic':
-        if (exchange.method === 'GET') return new SseSubscription(this.#components, exchange, route.topic).run(caller)
-        return this.#each(exchange, route, (call) => this.#publish(caller, route.topic, call))
-      case 'jobs':
-        return this.#bodyOf(exchange).then(() => this.#workers.pull(exchange, caller, route.agent))
-      case 'channel':
-        return this.#workers.openChannel(exchange, caller, route.agent)
-      case 'job':
-        return this.#workers.update(exchange, caller, route.id, route.action, this.#options.maxBytes)
-      case 'openapi':
-        this.#calls.assertAccepting()
-        return this.#describe(exchange, caller)
-      case 'health': // Never reached: it is answered before the caller is authenticated.
-      case 'agents':
-        return void this.#listing.answer(exchange, caller)
-      case 'submit':
-        return this.#each(exchange, route, (call) => this.#submit(exchange, caller, route.agent, call), locationOf)
-      default:
-        if (exchange.method !== 'GET') this.#count(exchange)
-        return this.#jobs.run(exchange, caller, async (call) =>
-          serveJobRoute(call, route, await this.#bodyOf(exchange))
-        )
-    }
-  }
-
   /** Answers the validation request of a CloudEvents webhook sender, and refuses any other method. */
-  #answerOtherMethod(exchange: HttpExchange, { kind }: Route): Promise<void> | undefined {
-    const allow = METHODS[kind].join(', ')
+  #answerOtherMethod(exchange: HttpExchange, { routes }: PathMatch): Promise<void> | undefined {
+    const allow = METHODS.filter((method) => routes.has(method)).join(', ')
     const origin = exchange.headers['webhook-request-origin']
     if (exchange.method !== 'OPTIONS' || typeof origin !== 'string') {
       return refuse(exchange, usageProblem(405, `${exchange.path} accepts only ${allow}`), { allow })
@@ -264,6 +163,7 @@ export class HttpHandler {
   }
 
   async #describe(exchange: HttpExchange, caller: string): Promise<void> {
+    this.#calls.assertAccepting()
     const agents = await this.#proxies.as(caller, '/openapi.json').discover()
     const { config, publicUrl } = this.#options
     const document = openApiDocument(hasCredentials(config), agents, publicUrl.baseOf(exchange), config.oauth?.issuer)
@@ -327,95 +227,18 @@ export class HttpHandler {
     exchange.onClosed = this.#callEnded
   }
 
-  #bodyOf(exchange: HttpExchange): Promise<Uint8Array> {
-    return exchange.body(this.#options.maxBytes)
-  }
-
   #refuseClient(exchange: HttpExchange, error: MeshError): undefined {
     this.#options.refusals.note(exchange.session.address, error)
     return refuse(exchange, problemOf(error))
   }
 
-  #routeOf(path: string): Route | undefined {
+  #match(path: string): PathMatch | undefined {
     const known = this.#paths.get(path)
     if (known !== undefined) return known
-    const route = routeOf(path)
-    if (route === undefined || 'id' in route || path.length > MAX_CACHED_PATH_LENGTH) return route
+    const match = matchPath(path)
+    if (match === undefined || 'id' in match.names || path.length > MAX_CACHED_PATH_LENGTH) return match
     if (this.#paths.size >= MAX_CACHED_PATHS) this.#paths.clear()
-    this.#paths.set(path, route)
-    return route
-  }
-
-  async #request(exchange: HttpExchange, caller: string, route: Extract<Resource, { agent: string }>): Promise<void> {
-    const { headers } = exchange
-    const call = this.#reader.one(route, exchange, await this.#bodyOf(exchange))
-    const departure = new Cancellation()
-    exchange.onGone = () => departure.abort(new Error('The client disconnected'))
-    call.options.signal = departure as unknown as AbortSignal
-    const proxy = this.#proxies.as(caller, call.source)
-    const reply = await (call.options.durable === 'replicated'
-      ? this.#jobs.run(exchange, caller, (job) => requestAsJob(this.#components, job, proxy, route.agent, call))
-      : inTrace(call, () => proxy.request(targetOf(route.agent, call), call.data, call.options)))
-    let response: EventContent
-    if (headers.accept?.includes(Media.event) || modeOf(headers) === 'structured')
-      response = toHttp(reply, 'structured')
-    else response = isPlainCall(headers) ? toPlain(reply.data) : replyToHttp(reply, call.trace !== undefined)
-    exchange.answer(200, response.headers, response.body)
-  }
-
-  #send(exchange: HttpExchange, caller: string, agent: string, call: HttpCall): Promise<unknown> {
-    const { source, data, options } = call
-    if (options.durable !== 'replicated')
-      return this.#proxies.as(caller, source).send(targetOf(agent, call), data, options)
-    const job = { ...call, options: { ...options, id: jobIdOf(caller, call) } }
-    return this.#submit(exchange, caller, agent, job).then((receipt) => ({ ...receipt, id: options.id ?? receipt.id }))
-  }
-
-  async #publish(caller: string, topic: string, { source, data, options }: HttpCall): Promise<unknown> {
-    const publish = () => this.#proxies.as(caller, source).publish(topic, data, options as PublishOptions)
-    const { id, type, durable } = options
-    if (id === undefined) return publish()
-    // An earlier publication that was not replicated must not count as stored.
-    const scope = [durable === 'replicated' ? 'replicate' : 'publish', caller, source, topic]
-    const result = await this.#components.actions.once(scope, id, [type, data], publish)
-    return result === undefined || result.duplicate ? { id, topic, status: 'duplicate' } : result
-  }
-
-  async #submit(exchange: HttpExchange, caller: string, agent: string, call: HttpCall): Promise<Submission> {
-    const options = { ...call.options, durable: 'replicated' } as const
-    const proxy = this.#proxies.as(caller, call.source)
-    const { id, status, state } = await proxy.send(targetOf(agent, call), call.data, options)
-    return { agent, id, status, state, location: this.#options.publicUrl.prefixOf(exchange) + jobPath(agent, id) }
-  }
-
-  /** Responds 202 with a receipt per event, or 207 with each event's outcome if part of a batch failed. */
-  async #each<T>(
-    exchange: HttpExchange,
-    route: CallRoute,
-    take: (call: HttpCall) => Promise<T>,
-    headersOf?: (receipt: T) => ResponseHeaders
-  ): Promise<void> {
-    this.#count(exchange)
-    const { headers } = exchange
-    const content = await this.#bodyOf(exchange)
-    if (isGridValidation(headers) && isPlainCall(headers)) {
-      exchange.answer(200, JSON_BODY, gridValidationResponse(content, exchange.limit))
-      return
-    }
-    const calls = this.#reader.all(route, exchange, content)
-    const taken = calls.map((call) => {
-      const receipt = inTrace(call, () => take(call))
-      return call.options.durable === true
-        ? receipt.catch((error: unknown) => adviseReplication(error, route))
-        : receipt
-    })
-    if (modeOf(headers) !== 'batch') {
-      const receipt = await taken[0]!
-      exchange.answer(202, headersOf?.(receipt) ?? JSON_BODY, JSON.stringify(receipt))
-      return
-    }
-    const ends = await Promise.allSettled(taken)
-    const body = ends.map((end) => (end.status === 'fulfilled' ? end.value : problemOf(end.reason)))
-    exchange.answer(ends.every(({ status }) => status === 'fulfilled') ? 202 : 207, JSON_BODY, JSON.stringify(body))
+    this.#paths.set(path, match)
+    return match
   }
 }

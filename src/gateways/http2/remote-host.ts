@@ -10,7 +10,6 @@ import { Header, Media } from '../../../protocols/http2/constants.ts'
 import { fromHttp, toHttp } from '../../../protocols/http2/events.ts'
 import { FRAMES, type PartReader, readerFor } from '../../../protocols/http2/parts.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
-import { pathOf } from '../../../protocols/http2/resources.ts'
 import type { Clock } from '../../base/ports.ts'
 import { streamOf } from '../../delivery/requests/outgoing-request.ts'
 import { LocalCall } from '../../messaging/calls/local-call.ts'
@@ -212,4 +211,8 @@ function replyIn({ headers, status }: HttpResponse, body: Uint8Array, now: numbe
 
 function replyAttributes({ source, type, subject, datacontenttype, dataschema }: Message): AttributeSet {
   return { source, type, subject, datacontenttype, dataschema }
+}
+
+function pathOf(kind: 'messages' | 'requests' | 'streams', agent: string): string {
+  return `/agents/${encodeURIComponent(agent)}/${kind}`
 }

@@ -12,7 +12,6 @@ import {
 } from '../../../protocols/http2/parts.ts'
 import { isPlainCall } from '../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
-import type { Resource } from '../../../protocols/http2/resources.ts'
 import type { Clock } from '../../base/ports.ts'
 import { UNSHARED } from '../../delivery/requests/outgoing-request.ts'
 import type { GatewayComponents } from '../gateway.ts'
@@ -43,17 +42,23 @@ export class StreamingRequests {
     this.#maxBytes = maxBytes
   }
 
-  async answer(exchange: HttpExchange, caller: string, route: Extract<Resource, { agent: string }>): Promise<void> {
+  async answer(
+    kind: 'requests' | 'streams',
+    exchange: HttpExchange,
+    caller: string,
+    agent: string,
+    messageType?: string
+  ): Promise<void> {
     const type = exchange.headers['content-type']
-    const whole = route.kind === 'requests' || isWhole(type) ? await exchange.body(this.#maxBytes) : undefined
-    const call = this.#reader.one(route, exchange, whole)
+    const whole = kind === 'requests' || isWhole(type) ? await exchange.body(this.#maxBytes) : undefined
+    const call = this.#reader.one(kind, exchange, whole, messageType)
     if (call.options.durable === 'replicated') throw new MeshError('ERR_USAGE', NOT_REPLICATED)
     const gone = new AbortController()
     exchange.onGone = () => gone.abort()
     const options = { ...call.options, signal: gone.signal }
     const data = whole === undefined ? this.#valuesOf(exchange, type) : call.data
     const proxy = this.#proxies.as(caller, call.source)
-    const parts = inTrace(call, () => proxy.stream(targetOf(route.agent, call), data, options))
+    const parts = inTrace(call, () => proxy.stream(targetOf(agent, call), data, options))
     await copy(exchange, parts, this.#components.clock)
   }
 

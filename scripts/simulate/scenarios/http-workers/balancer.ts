@@ -1,10 +1,10 @@
 /** A round-robin balancer in front of gateways that serve HTTP workers. */
 
-import { type JobAction, routeOf } from '../../../../protocols/http2/resources.ts'
 import type { Clock, Timer } from '../../../../src/base/ports.ts'
 import { CallsInFlight } from '../../../../src/gateways/calls-in-flight.ts'
 import type { Gateway, GatewayComponents } from '../../../../src/gateways/gateway.ts'
 import type { HttpExchange } from '../../../../src/gateways/http2/listener/exchange.ts'
+import type { JobAction } from '../../../../src/gateways/http2/workers/assignment-actions.ts'
 import { WorkerRoutes } from '../../../../src/gateways/http2/workers/worker-routes.ts'
 import { Connection } from './connection.ts'
 
@@ -54,9 +54,9 @@ export class WorkerGateway implements Gateway {
   }
 
   async serve(exchange: HttpExchange): Promise<void> {
-    const route = routeOf(exchange.path) as { agent?: string; id: string; action: JobAction }
-    if (route.agent === undefined) await this.#routes!.update(exchange, CALLER, route.id, route.action, MAX_BODY_BYTES)
-    else this.#routes!.pull(exchange, CALLER, route.agent)
+    const [, collection, name, action] = exchange.path.split(/[/?]/)
+    if (collection === 'jobs') await this.#routes!.update(exchange, CALLER, name!, action as JobAction, MAX_BODY_BYTES)
+    else this.#routes!.pull(exchange, CALLER, name!)
   }
 
   handOver(): Promise<void> | undefined {

@@ -12,7 +12,8 @@ import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpCall } from '../call-reader.ts'
 import { inTrace } from '../in-trace.ts'
 import { targetOf } from '../options.ts'
-import { type JobCall, waitForEnd } from './job-routes.ts'
+import { waitForEnd } from './job-handlers.ts'
+import type { JobCall } from './job-routes.ts'
 
 /** The ids of jobs are shared by all callers, while that of a call is unique only for its caller and source. */
 export function jobIdOf(caller: string, { source, options: { id } }: HttpCall): string | undefined {

@@ -15,7 +15,6 @@ import {
 import { fromPlain, toPlain } from '../../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../../protocols/http2/query.ts'
-import type { JobAction } from '../../../../protocols/http2/resources.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { OpenWait } from '../../../messaging/call-interest.ts'
 import { type Assignment, deliveryOf, PENDING, STORE_MS } from './assignment.ts'
@@ -31,6 +30,23 @@ const STEP_WAITS: WorkerAnswer = { status: 202 }
 const MIN_WAIT_MS = 100
 /** A job leaves its worker once it has only waited for about a second, so a short lease must not end the request sooner. */
 const LEAVE_MS = 3_000
+
+/** The last segment of `POST /jobs/{id}/…`. */
+export type JobAction =
+  | 'extend'
+  | 'working'
+  | 'parts'
+  | 'progress'
+  | 'reply'
+  | 'fail'
+  | 'postpone'
+  | 'step'
+  | 'store'
+  | 'child'
+  | 'sleep'
+  | 'wait'
+  | 'commands'
+  | 'fetch'
 
 export interface WorkerRequest extends WorkerCall {
   readonly action: JobAction
@@ -145,11 +161,16 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
     case 'reply':
       assignment.reply(data())
       return known(await assignment.ended()) ? ACCEPTED : undefined
-    default:
+    case 'fail':
+    case 'postpone':
       if (action === 'fail') assignment.fail(parseFailure(body, limit))
       else assignment.postpone(parsePostponement(body, limit))
       known(await assignment.ended())
       return ACCEPTED
+    default:
+      // Only a faulty gateway forwards an unknown action.
+      action satisfies never
+      return gone()
   }
 }
 

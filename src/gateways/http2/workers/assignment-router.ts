@@ -9,7 +9,6 @@ import {
   type WorkerAnswer,
   type WorkerCall
 } from '../../../../protocols/http2/jobs.ts'
-import { routeOf } from '../../../../protocols/http2/resources.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { handled } from '../../../base/deadline.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
@@ -17,8 +16,9 @@ import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
 import { CallProgress } from '../../../consensus/paged/call-progress.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
-import { applyRequest, GONE, gone, isWait, refusal, type WorkerRequest } from './assignment-actions.ts'
+import { applyRequest, GONE, gone, isWait, type JobAction, refusal, type WorkerRequest } from './assignment-actions.ts'
 
+const JOB_PATH = /^\/jobs\/([^/?]+)\/(\w+)(?:\?|$)/
 const NO_ATTEMPT = '-'
 const HOLDER_GONE = 'The gateway that leased the job has stopped.'
 const MAX_MOVED = 4_096
@@ -174,21 +174,22 @@ export class AssignmentRouter {
 
   async #serve(peer: string, call: WorkerCall, body: Uint8Array): Promise<WorkerAnswer> {
     const { hostRefusal, decoding } = this.#components
-    const route = routeOf(call.path)
-    const ticket = route?.kind === 'job' ? parseTicket(route.id) : undefined
-    if (route?.kind !== 'job' || ticket === undefined || call.caller === undefined) return gone()
+    const [, id = '', last] = JOB_PATH.exec(call.path) ?? []
+    const action = last as JobAction
+    const ticket = parseTicket(id)
+    if (ticket === undefined || call.caller === undefined) return gone()
     const forbidden = hostRefusal(call.caller, ticket.agent, peer)
     if (forbidden !== undefined) return refusal(forbidden)
-    const key = leaseKeyOf(route.id, call.caller)
+    const key = leaseKeyOf(id, call.caller)
     // The other gateway then takes over the assignment, so that a drain need not wait for it, or a channel carries it.
     if (call.canTake && (call.follows || this.#host.isLeaving) && this.#host.assignments.get(key)?.mayMove)
       return unreachable()
     const limit = new DecodeReservation(decoding)
     const hold = `${peer} ${call.hold}`
-    const released = isWait(route.action, call.path) ? new AbortController() : undefined
+    const released = isWait(action, call.path) ? new AbortController() : undefined
     if (released !== undefined) this.#holds.set(hold, released)
     try {
-      return await this.#apply(key, { ...call, action: route.action, body, limit, signal: released?.signal })
+      return await this.#apply(key, { ...call, action, body, limit, signal: released?.signal })
     } finally {
       this.#holds.delete(hold)
       limit.release()

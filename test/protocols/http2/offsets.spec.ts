@@ -1,34 +1,6 @@
 import assert from 'node:assert/strict'
 import { MAX_OFFSETS } from '../../../protocols/http2/constants.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
-import { pathOf, resourceOf } from '../../../protocols/http2/resources.ts'
-
-describe('paths', () => {
-  it('name agents, topics and the node itself', () => {
-    assert.deepEqual(resourceOf(pathOf('requests', 'a/b ü')), { kind: 'requests', agent: 'a/b ü' })
-    assert.deepEqual(resourceOf('/topics/orders.%3E'), { kind: 'topic', topic: 'orders.>' })
-    assert.deepEqual(resourceOf('/agents?now=1'), { kind: 'agents' })
-    assert.deepEqual(resourceOf('/healthz'), { kind: 'health' })
-  })
-
-  it('name nothing else', () => {
-    for (const path of [
-      '',
-      '/',
-      '/agents/',
-      '/agents/a',
-      '/agents//messages',
-      '/agents/a/state',
-      '/agents/%zz/messages',
-      '/topics/',
-      '/topics/a/b',
-      '*',
-      'agents/a/messages'
-    ]) {
-      assert.equal(resourceOf(path), undefined, path)
-    }
-  })
-})
 
 describe('the id of a server-sent event', () => {
   it('holds an offset for each publisher', () => {
