@@ -3,16 +3,6 @@ import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** Upgrade tests compare the working tree with the first release, whose formats and protocols differ the most. */
-const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
-/** The last release without replicated jobs and topics. */
-export const SECOND_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
-/** The last release without steps and children. */
-export const RELEASE_0_2 = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
-/** The last release that stores only the values of steps, and not their errors. */
-export const RELEASE_0_3 = '4290d05de3e325f6a3de7adf5256bf1bf3bc8321'
-export const RELEASE_0_4 = '9435899f9d077cac434063b4f0a4435e05697622'
-export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4]
 /** The releases from which `npm run upgrade:record` records fixtures, oldest first. */
 export const COMMITS: Readonly<Record<string, string>> = {
   '0.2.0': 'e5577e1b862c0d5146826aa225b15dd18a5aae33',
@@ -33,7 +23,7 @@ const COMPLETE_MARKER = '.installed'
  * The first call needs the git history and the npm registry. The copy is cached in the temporary directory, because
  * Node.js does not run TypeScript under `node_modules/.cache`. Several processes may call this at the same time.
  */
-export function releaseRoot(commit = RELEASED_COMMIT): string {
+export function releaseRoot(commit: string): string {
   if (process.env['TEST_OFFLINE'] !== undefined) {
     throw new Error('A release is installed from the npm registry. Add "[slow]" to the title of this test.')
   }

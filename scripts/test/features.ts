@@ -6,7 +6,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   base: [],
   system: ['certificates', 'ports', 'typed-files'],
   telemetry: ['tracing'],
-  storage: ['disk', 'data-faults', 'folder', 'restore', 'spill', 'upgrade/data', 'cli/data', 'rollback'],
+  storage: ['disk', 'data-faults', 'folder', 'restore', 'spill', 'upgrade/node', 'cli/data'],
   network: [
     'connection',
     'nat',
@@ -45,8 +45,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'typed-arrays',
     'errors',
     'thrown-values',
-    'limits/decoded-bytes',
-    'upgrade/wire'
+    'limits/decoded-bytes'
   ],
   routing: ['routing', 'throttle', 'distance'],
   security: [
@@ -85,12 +84,20 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'exactly-once',
     'durable',
     'key-order',
-    'upgrade/requests',
+    'upgrade/node',
     'scheduling',
     'integration/torture',
     'copied-folder'
   ],
-  pubsub: ['publish', 'publication', 'topic', 'subscription', 'queue-group', 'slow-consumer'],
+  pubsub: [
+    'publish',
+    'publication',
+    'topic',
+    'subscription',
+    'queue-group',
+    'slow-consumer',
+    'upgrade/(log|node|voter)'
+  ],
   gossip: ['gossip', 'rumour'],
   contracts: ['contract', 'schema', 'small-heap'],
   agent: [
@@ -104,11 +111,11 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'warnings'
   ],
   pipeline: ['pipeline', 'integration/processes'],
-  jobs: ['job', 'interruptions', 'replicated-tasks', 'agent-backend', 'research-agent'],
+  jobs: ['job', 'interruptions', 'replicated-tasks', 'agent-backend', 'research-agent', 'upgrade/voter'],
   monitoring: ['monitoring'],
   gateways: ['gateway', 'http', 'mcp', 'erlang', 'python'],
   node: ['node', 'configuration', 'stop', 'cluster'],
-  ai: [],
+  ai: ['upgrade/ai'],
   dashboard: [],
   cli: [],
   testing: ['test-kit', 'conformance/', 'simulation/campaign']

@@ -20,7 +20,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { findProgram, PATH_VARIABLES, RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
-import { RELEASES, releaseRoot } from '../release.ts'
+import { LATEST_RELEASE, releaseRoot } from '../release.ts'
 import { bundle } from './bundles.ts'
 import { costTable, spent } from './cost.ts'
 import { FEATURES } from './features.ts'
@@ -65,7 +65,7 @@ if (tier === 'fast' || tier === 'medium') {
   process.env['npm_config_offline'] = 'true'
   process.env['TEST_OFFLINE'] = 'true'
 } else if (!hidesPrograms) {
-  installReleases()
+  installRelease()
 }
 
 const reports = new Map<string, Report>()
@@ -97,13 +97,13 @@ if (passed + failed.length + skipped.length === 0) usage(`The selected files hav
 if (failed.length > 0 || (isForbidden && skipped.length > 0)) process.exitCode = 1
 
 /** An installation blocks its process for as long as the registry takes, which must not count towards a test's timeout. */
-function installReleases(): void {
+function installRelease(): void {
   if (findProgram('git') === undefined || findProgram('tar') === undefined) return
   if (!assignments.some(({ file }) => readFileSync(file, 'utf8').includes('releaseRoot('))) return
   try {
-    for (const commit of RELEASES) releaseRoot(commit)
+    releaseRoot(LATEST_RELEASE)
   } catch (error) {
-    console.error(`The tests that run a release will fail: ${(error as Error).message}`)
+    console.error(`The tests that run the latest release will fail: ${(error as Error).message}`)
   }
 }
 

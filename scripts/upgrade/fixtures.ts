@@ -23,6 +23,8 @@ export const SCENARIOS = {
   node: '0.2.0',
   log: '0.2.0',
   voter: '0.2.0',
+  'plain-voter': '0.3.0',
+  'job-table': '0.2.0',
   ai: '0.4.0',
   python: '0.4.0',
   tickets: '0.5.0'

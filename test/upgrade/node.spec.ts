@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { isSince, readFixture, versionsOf } from '../../scripts/upgrade/fixtures.ts'
 import {
   addToTotal,
+  BURST,
   EXACTLY_ONCE,
   HANDLED,
   type NodeFixture,
@@ -17,6 +18,7 @@ import {
   type AgentHandlers,
   createNode,
   type KeyValueGroup,
+  type Message,
   type Node,
   type Subscription
 } from '../../src/index.ts'
@@ -137,6 +139,9 @@ function opensWhole(version: string, folderOf: (upgrade: Upgrade, fixture: NodeF
   it('keeps the Raft snapshot and log, with placements and coordinated state', async () => {
     for (const n of NUMBERS) assert.equal(await group.read(`key-${n}`), n)
     const ledger = await node.agent('ledger', { receive: addToTotal, placed: { group } })
+    // The group's delivery log has the generated ids. 0.1.0 wrote them without the agent's name.
+    const [, id] = /\/shop(?:#ledger)? ([\da-f-]{36})/.exec(Object.values(fixture.files).map(atob).join())!
+    await (await shop.send('ledger', 1_000, { ...EXACTLY_ONCE, id })).settled
     await (await shop.send('ledger', 100, EXACTLY_ONCE)).settled
     assert.equal(await ledger.state.get('total'), 155)
   })
@@ -155,6 +160,16 @@ function opensWhole(version: string, folderOf: (upgrade: Upgrade, fixture: NodeF
   })
 
   if (!isSince(version, '0.2.0')) return
+
+  it('reads a burst of publications, and verifies a signed one', async () => {
+    const read: Message[] = []
+    for await (const message of shop.subscribe('burst', { from: 'start' })) if (read.push(message) > BURST.length) break
+    assert.deepEqual(
+      read.map(({ data }) => data),
+      [...BURST, 'signed']
+    )
+    assert.equal(read.at(-1)!.security?.signed, true)
+  })
 
   it('keeps a message that is not due yet', async () => {
     assert.equal(await shop.cancel('reminder'), true)

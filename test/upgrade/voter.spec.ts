@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { isSince, readFixture, versionsOf } from '../../scripts/upgrade/fixtures.ts'
+import { LEVEL } from '../../scripts/upgrade/scenarios/plain-voter.ts'
 import {
   handlersOf,
   ORDERS,
@@ -17,26 +18,26 @@ import { Effects, readUpTo, Upgrade, WAIT } from './kit.ts'
 const DOWNTIME_MS = 3_600_000
 
 for (const version of versionsOf('voter')) {
-  describe(`a voter's folder of ${version}`, () =>
-    opensWhole(version, ROUNDS, (upgrade, { files }) => upgrade.unpack(files)))
-  describe(`a voter's backup of ${version}`, () =>
-    opensWhole(version, ROUNDS.slice(0, 1), (upgrade, { backup }) => upgrade.restore(backup)))
+  describe(`a voter's folder of ${version}`, () => opensWhole('voter', version))
+  describe(`a voter's backup of ${version}`, () => opensWhole('voter', version, true))
+}
+for (const version of versionsOf('plain-voter')) {
+  describe(`a voter's folder of ${version} with groups of version 1`, () => opensWhole('plain-voter', version))
 }
 
-function opensWhole(
-  version: string,
-  rounds: readonly string[],
-  folderOf: (upgrade: Upgrade, fixture: VoterFixture) => Promise<string>
-): void {
+function opensWhole(scenario: 'voter' | 'plain-voter', version: string, isRestored = false): void {
+  /** The release whose features the recording has used. */
+  const level = scenario === 'voter' ? version : LEVEL
+  const rounds = isRestored ? ROUNDS.slice(0, 1) : ROUNDS
   const effects = new Map(rounds.map((round) => [round, new Effects()]))
   let upgrade: Upgrade
   let node: Node
   let front: Agent
 
   before(async () => {
-    const fixture = readFixture<VoterFixture>('voter', version)
+    const fixture = readFixture<VoterFixture>(scenario, version)
     upgrade = new Upgrade(fixture)
-    const folder = await folderOf(upgrade, fixture)
+    const folder = isRestored ? await upgrade.restore(fixture.backup) : await upgrade.unpack(fixture.files)
     // The second start reads the release's records together with those that the first start has added.
     const first = await upgrade.start(folder, VOTER)
     await first.jobs.get(rounds[0]!, 'done', WAIT)
@@ -76,7 +77,8 @@ function opensWhole(
 
       it('does not run an exactly-once job again after its commit', async () => {
         const outcome = await result('committed').catch(({ code }) => code)
-        assert.ok(outcome === undefined || outcome === 'ERR_UNFINISHED', outcome)
+        // In 0.2.0, the commit ended the job.
+        assert.equal(outcome, version === '0.2.0' ? undefined : 'ERR_UNFINISHED')
         assert.deepEqual(effectsOf('committed'), [])
       })
 
@@ -118,12 +120,12 @@ function opensWhole(
         assert.deepEqual(await readUpTo(refunds, round), [round])
       })
 
-      if (!isSince(version, '0.3.0')) return
+      if (!isSince(level, '0.3.0')) return
 
       it('continues a job after its stored steps and children', async () => {
         assert.deepEqual(await result('steps'), [PLAN, 404, ['ran', 7], 'ERR_HANDLER', 'publish'])
         // 0.3.0 did not store the errors of steps.
-        assert.deepEqual(effectsOf('steps'), version === '0.3.0' ? ['read', 'publish'] : ['publish'])
+        assert.deepEqual(effectsOf('steps'), level === '0.3.0' ? ['read', 'publish'] : ['publish'])
       })
 
       it('keeps a pause', async () => {
@@ -133,7 +135,7 @@ function opensWhole(
         assert.deepEqual(await result('paused'), ['ran', 'paused'])
       })
 
-      if (!isSince(version, '0.4.0')) return
+      if (!isSince(level, '0.4.0')) return
 
       it('ends waits, with the stored races and notifications', async () => {
         assert.equal(await node.jobs.notify(round, 'approved', 'note', 'unread', { id: 'note-1' }), 'duplicate')
@@ -157,7 +159,7 @@ function opensWhole(
         const limitOf = (name: string) => limits.find(({ resource }) => resource === name)
         assert.partialDeepStrictEqual(limitOf(round), { rate: 1_000, used: 160 })
         // The holds of 0.4.0 applied to all tenants.
-        const tenant = version === '0.4.0' ? '*' : round
+        const tenant = level === '0.4.0' ? '*' : round
         assert.partialDeepStrictEqual(limitOf(`${round}-calls`), { holds: [{ tenant }] })
         assert.deepEqual(effectsOf('throttled'), [])
       })

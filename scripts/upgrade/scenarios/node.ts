@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import type { Agent, Node, Receiver } from '../../../src/index.ts'
 import { temporaryFolder } from '../../../test/kit/folder.ts'
+import { numbers } from '../../../test/kit/numbers.ts'
 import { until } from '../../../test/kit/until.ts'
 import { type Files, type Fixture, readFiles } from '../fixtures.ts'
 import { hang, type Recording } from '../recording.ts'
@@ -21,6 +22,8 @@ export const SECURITY = { passphrase: 'upgrade fixture passphrase' }
 export const EXACTLY_ONCE = { delivery: 'exactly-once', durable: true } as const
 export const SPILL = { overflow: 'spill-to-disk', maxQueue: { messages: 4 } } as const
 export const NUMBERS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
+
+export const BURST = numbers(600)
 
 export const addToTotal: Receiver = async ({ data }, ctx) =>
   ctx.commit([{ type: 'put', key: 'total', value: ((await ctx.state.get('total')) ?? 0) + data }])
@@ -45,6 +48,7 @@ export async function record(recording: Recording): Promise<Omit<NodeFixture, ke
   await writeTopicsAndConsensus(node, shop)
   await writeSpills(node, shop)
   await writeScheduledAndAttempted(node, shop)
+  await writeBurst(shop)
   if (recording.isSince('0.3.0')) await writeHandlerPosition(shop)
   const settings = node.gossip.map('settings', { durable: true })
   settings.set('limit', 2n ** 70n)
@@ -57,6 +61,10 @@ export async function record(recording: Recording): Promise<Omit<NodeFixture, ke
   const files = readFiles(recording.folder)
   const content = Object.values(files).map(atob).join()
   for (const prefix of PREFIXES) assert.ok(content.includes(`${prefix}/`), `no record under ${prefix}/`)
+  const formats = Object.entries(files).flatMap(([name, file]) =>
+    /publications.*log$/.test(name) ? atob(file).charCodeAt(8) : []
+  )
+  assert.ok(formats.includes(2), 'no publication log with shared heads')
   for (const name of FOLDERS) assert.ok(Object.keys(files).join().includes(`${name}/`), `no file in ${name}/`)
   return { peer: String(node.peerId), agentKey, revokedKey, senderFiles, backup: await recording.backUp(node) }
 }
@@ -93,6 +101,12 @@ async function writeScheduledAndAttempted(node: Node, shop: Agent): Promise<void
   await node.agent('busy', { receive: hang })
   await shop.send('busy', 'attempted', { durable: true })
   await shop.send('reminders', 'tomorrow', { id: 'reminder', durable: true, delay: 86_400_000 })
+}
+
+/** The records of so large a write share their heads. The last one is signed. */
+async function writeBurst(shop: Agent): Promise<void> {
+  await Promise.all(BURST.map((n) => shop.publish('burst', n)))
+  await shop.publish('burst', 'signed', { durable: true, sign: true })
 }
 
 /** The position lists the publications that have finished behind an unfinished one. */

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import type { Agent, Node, Receiver } from '../../../src/index.ts'
 import { until } from '../../../test/kit/until.ts'
-import { type Fixture, importFrom } from '../fixtures.ts'
+import { type Fixture, importFrom, isSince } from '../fixtures.ts'
 import { hang, type Recording } from '../recording.ts'
 
 export interface VoterFixture extends Fixture {
@@ -23,7 +23,7 @@ export const PLAN = new Map([['parts', 2n]])
 
 const MINUTE = 60_000
 const DAY = 86_400_000
-/** The newest versions of the groups `jobs` and `topics`. */
+/** The versions of the groups `jobs` and `topics` once a release's features are in use. */
 const GROUP_VERSIONS: Record<string, number[]> = { '0.2.0': [1, 1], '0.3.0': [2, 2], '0.4.0': [3, 2], '0.5.0': [4, 2] }
 
 export interface Workplace {
@@ -87,17 +87,21 @@ export function handlersOf(round: string, { did, interruption }: Workplace): Rec
   }
 }
 
-export async function record(recording: Recording): Promise<Omit<VoterFixture, keyof Fixture>> {
+/** @param level The release whose features the work uses. */
+export async function record(
+  recording: Recording,
+  level = recording.version
+): Promise<Omit<VoterFixture, keyof Fixture>> {
   const groupVersions = await watchGroupVersions(recording)
   const node = await recording.start(VOTER)
   const front = await node.agent('front')
   const write = async (round: string): Promise<void> => {
-    await writeJobs(recording, node, front, round)
-    await writeTopics(recording, node, front, round)
+    await writeJobs(level, node, front, round)
+    await writeTopics(level, node, front, round)
     await recording.flush()
   }
   await write(ROUNDS[0])
-  assert.deepEqual(groupVersions(), GROUP_VERSIONS[recording.version])
+  assert.deepEqual(groupVersions(), GROUP_VERSIONS[level])
   const backup = await recording.backUp(node)
   await recording.snapshot()
   await write(ROUNDS[1])
@@ -120,7 +124,7 @@ async function watchGroupVersions({ root }: Recording): Promise<() => number[]> 
   return () => versions
 }
 
-async function writeJobs(recording: Recording, node: Node, front: Agent, round: string): Promise<void> {
+async function writeJobs(level: string, node: Node, front: Agent, round: string): Promise<void> {
   const { jobs } = node
   const interrupted = new Set<string>()
   const interruption = (id: string): Promise<never> => {
@@ -144,13 +148,13 @@ async function writeJobs(recording: Recording, node: Node, front: Agent, round: 
   await submit('plain', 'later', { delay: 7 * DAY })
   await jobs.schedule(round, { cron: '30 11 * * *', agent: round, type: 'plain', data: 'tick' })
   for (const id of ['running', 'committed']) await reached(id)
-  if (!recording.isSince('0.3.0')) return
+  if (!isSince(level, '0.3.0')) return
 
   await submit('steps')
   await reached('steps')
   await jobs.pause(round, { type: 'paused' })
   await submit('paused')
-  if (!recording.isSince('0.4.0')) return
+  if (!isSince(level, '0.4.0')) return
 
   await jobs.limit({ resource: round }, { rate: 1_000, per: DAY })
   for (const id of ['approved', 'sleeping', 'cancelled', 'half-undone']) {
@@ -170,7 +174,7 @@ async function writeJobs(recording: Recording, node: Node, front: Agent, round: 
   await until('the hold', async () => (await jobs.limits()).some((it) => it.resource === resource && it.heldUntil))
 }
 
-async function writeTopics(recording: Recording, node: Node, front: Agent, round: string): Promise<void> {
+async function writeTopics(level: string, node: Node, front: Agent, round: string): Promise<void> {
   const readers = [{ name: round }, { queue: round }].map((who) =>
     front.subscribe(`orders.${round}`, { durable: 'replicated', ...who })
   )
@@ -192,6 +196,6 @@ async function writeTopics(recording: Recording, node: Node, front: Agent, round
   await until('the dead letter', hasLetter)
 
   // The flood moves the group to version 2, which evicts the busy topic and keeps the quiet ones.
-  if (!recording.isSince('0.3.0')) return
+  if (!isSince(level, '0.3.0')) return
   for (let i = 0; i < 100; i++) await front.publish('telemetry', new Uint8Array(900), REPLICATED)
 }
