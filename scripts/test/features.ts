@@ -15,6 +15,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'integration/relay',
     'transports',
     'network',
+    'protocol-level',
     'garbage',
     'attacks/streams'
   ],
