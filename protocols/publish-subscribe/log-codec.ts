@@ -9,7 +9,6 @@ import { DEPARTED_LOGS, FETCH, LOG_HISTORY } from './messages.ts'
 
 export const { encode: encodeFetch, decode: decodeFetch } = codecOf(FETCH)
 export const { encode: encodeDeparted, decode: decodeDeparted } = codecOf(DEPARTED_LOGS)
-export const { write: writeHistory, read: readHistory } = LOG_HISTORY
 
 const HISTORY = optional(LOG_HISTORY)
 

@@ -509,9 +509,11 @@ export const delivery: readonly Target[] = [
   target({
     name: 'publish-subscribe record',
     read: (input) => log.decodeRecord(4, input),
-    write: log.encodeRecord,
+    write: (record) => log.encodeRecord({ run: 0, ...record }),
+    // A record without a run counts as one of run 0.
+    seen: (record) => ({ run: 0, ...record }),
+    inputs: [bytes(9, 1, 0x61, 7)],
     values: [
-      { sequence: 4, time: 1_700, topic: 'news', bytes: bytes(1) },
       { sequence: 4, time: 1_700, run: 77, topic: 'news', bytes: bytes(1) },
       { sequence: 4, time: 1_700, run: 77, distance: 0, topic: 'news', bytes: bytes(1, 0, 1, 7, 1) },
       { sequence: 4, time: 1_700, run: 77, distance: 3, topic: '', bytes: bytes(1) }

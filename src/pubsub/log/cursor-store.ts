@@ -2,7 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import { readHistory, writeHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
+import { LOG_HISTORY } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 import type { SteadyClock } from '../common/steady-clock.ts'
@@ -62,7 +62,7 @@ export class CursorStore {
       const at = { epoch: position.number(), sequence: position.number() }
       // Earlier releases wrote fewer fields.
       const aliveAt = position.left > 0 ? position.number() : undefined
-      const history = position.left > 0 ? readHistory(position) : undefined
+      const history = position.left > 0 ? LOG_HISTORY.read(position) : undefined
       const range = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
       const hole = range !== undefined && range.after < range.to ? range : undefined
       const stake = position.left > 0 ? STAKES[position.number(STAKES.length - 1)] : undefined
@@ -96,7 +96,7 @@ export class CursorStore {
   at(publisher: string, checkpoint: LogCheckpoint, aliveAt: number): Change {
     const { epoch, sequence, history, hole, stake, head = 0, finished } = checkpoint
     const writer = new ByteWriter(64).number(epoch).number(sequence).number(aliveAt)
-    writeHistory(writer, history ?? [])
+    LOG_HISTORY.write(writer, history ?? [])
     // An empty range stands for no hole.
     writer.number(hole?.after ?? sequence).number(hole?.to ?? sequence)
     if (stake !== undefined) writeFinished(writer.number(STAKES.indexOf(stake)).number(head), finished)

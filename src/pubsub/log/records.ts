@@ -4,7 +4,7 @@ import { Head, headLength, join } from '../../../protocols/envelope/header/head.
 import { MAX_RECORD_DISTANCE } from '../../../protocols/publish-subscribe/constants.ts'
 import { decodeRecord, encodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry, LogRecord } from '../../../protocols/publish-subscribe/messages.ts'
-import { HEADER_BYTES, SHARED_HEADS_FORMAT } from '../../storage/log/record.ts'
+import { HEADER_BYTES } from '../../storage/log/record.ts'
 import { scan } from '../../storage/log/scan.ts'
 import type { SegmentLog } from '../../storage/log/segment-log.ts'
 import type { EntryFilter, PackEntry } from './core/compacted-log.ts'
@@ -50,10 +50,7 @@ export class RecordWriter {
       this.#grouped = 0
       this.#definitions.clear()
     }
-    if (++this.#grouped > BURST_RECORDS && head !== undefined && !this.#sharing) {
-      this.#sharing = true
-      this.#disk.raiseFormat(SHARED_HEADS_FORMAT)
-    }
+    if (++this.#grouped > BURST_RECORDS && head !== undefined) this.#sharing = true
     const distance = this.#sharing && head !== undefined ? this.#distance(topic, head) : undefined
     const record = distance
       ? encodeRecord({ time, run, distance, topic: '', bytes })

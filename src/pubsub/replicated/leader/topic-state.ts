@@ -66,10 +66,6 @@ export class TopicState extends PagedState<Command> {
     return this.usage.unread(this.table)
   }
 
-  get version(): number {
-    return this.table.log.version
-  }
-
   get isUpgraded(): boolean {
     return this.table.log.version === COMMAND_VERSION
   }
