@@ -38,8 +38,8 @@ export abstract class PagedState<Command> implements Replicated {
   /** The entries of a command that is not complete yet. */
   #fragments: readonly Uint8Array[] = []
   #started = false
-  /** While a command is incomplete, the index before its first entry. A snapshot ends there. */
-  boundary: number | undefined
+  /** While a command is incomplete, the index before its first entry. */
+  #beforeCommand: number | undefined
 
   constructor(format: PageFormat<Command>, components: PagedStateComponents) {
     this.#format = format
@@ -50,6 +50,19 @@ export abstract class PagedState<Command> implements Replicated {
   get subject(): string {
     return this.#format.subject
   }
+
+  /**
+   * The index at which a snapshot must end, if it cannot cover all applied entries.
+   *
+   * Snapshots have only the newest version, and an upgraded copy of a table would apply the rest of an old log by other
+   * rules than the other replicas. So the state keeps its stored snapshot until a leader's first command upgrades it.
+   */
+  get boundary(): number | undefined {
+    return this.isUpgraded ? this.#beforeCommand : 0
+  }
+
+  /** Whether the table has the newest version. */
+  abstract readonly isUpgraded: boolean
 
   /** Applies a command to the table, and returns the results for its proposer. */
   protected abstract execute(command: Command, index: number): Uint8Array
@@ -69,7 +82,7 @@ export abstract class PagedState<Command> implements Replicated {
     const fragments = [...(continues ? this.#fragments : []), data.subarray(1)]
     const isComplete = fragment === Fragment.whole || fragment === Fragment.last
     this.#fragments = isComplete ? [] : fragments
-    this.boundary = isComplete ? undefined : continues ? this.boundary : index - 1
+    this.#beforeCommand = isComplete ? undefined : continues ? this.#beforeCommand : index - 1
     if (!isComplete) return INCOMPLETE
     const bytes = fragments.length === 1 ? fragments[0]! : join(fragments)
     const command = readOrFail(() => this.#format.decode(bytes), `Entry ${index} of the ${this.subject}`)
@@ -96,7 +109,7 @@ export abstract class PagedState<Command> implements Replicated {
     // A snapshot of 0.2.0 has no checksums, and may have the fragments of an incomplete command.
     const checksums = decodeChecksums(fragments[0])
     this.#fragments = checksums === undefined ? fragments : []
-    this.boundary = this.#fragments.length > 0 ? 0 : undefined
+    this.#beforeCommand = this.#fragments.length > 0 ? 0 : undefined
     this.pages.replaceChecksums(checksums ?? new Map())
     if (!this.#started) return
     this.pages.reconcile(this.neededPages())

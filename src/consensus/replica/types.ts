@@ -26,7 +26,7 @@ export interface Replicated {
   /** Never throws. A malformed command has a failed outcome. */
   apply(data: Uint8Array, at: ApplyContext): Outcome
   query(part: string, question: unknown): unknown
-  /** Set while the applied entries end within a command: the earlier index that `capture` describes. */
+  /** Set while `capture` cannot describe all applied entries: the earlier index that it describes, or 0 for none. */
   readonly boundary?: number | undefined
   /** Captures the state now and encodes it lazily. `restore` takes the concatenated chunks. */
   capture(): Iterable<Uint8Array>

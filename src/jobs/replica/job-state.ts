@@ -9,7 +9,6 @@ import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { Command, StateUpdate, SubmittedJob } from '../../../protocols/replicated-jobs/messages.ts'
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
-import type { ApplyContext, Outcome } from '../../consensus/replica/types.ts'
 import { ALIAS_PREFIX, aliasOf } from '../core/id-index.ts'
 import { type AgentUsage, JobTable } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
@@ -54,13 +53,7 @@ const FORMAT: PageFormat<Command> = {
   overhead: ({ items }) => ITEM_BYTES * (items.length + 1)
 }
 
-/**
- * Applies commands to the job table, and reads jobs from their pages.
- *
- * Only a current table has a snapshot format. An upgraded copy of an older table would apply the rest of its log by other
- * rules than the other replicas. Such a state therefore takes no snapshot until the first command of a current leader is
- * applied. It keeps its stored snapshot meanwhile, and a leader sends that one as it is.
- */
+/** Applies commands to the job table, and reads jobs from their pages. */
 export class JobState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new JobTable()
@@ -72,7 +65,6 @@ export class JobState extends PagedState<Command> {
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
     this.table.onReleased = this.#release
-    this.#gateSnapshots()
   }
 
   /** Resolves once the state can take a snapshot. */
@@ -80,22 +72,14 @@ export class JobState extends PagedState<Command> {
     return this.#upgraded.promise
   }
 
-  #gateSnapshots(): void {
-    if (this.table.isCurrent) this.#upgraded.resolve()
-    else this.boundary = 0
-  }
-
-  override apply(data: Uint8Array, at: ApplyContext): Outcome {
-    const wasCurrent = this.table.isCurrent
-    const outcome = super.apply(data, at)
-    if (!wasCurrent) this.#gateSnapshots()
-    return outcome
+  get isUpgraded(): boolean {
+    return this.table.isCurrent
   }
 
   /** The snapshot of a recovery replaces the state and the log of every replica, so it can change the version. */
   recover(): void {
     if (!this.table.isCurrent) this.table.upgrade(COMMAND_VERSION, this.table.spending.time)
-    this.#gateSnapshots()
+    this.#upgraded.resolve()
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
@@ -115,7 +99,10 @@ export class JobState extends PagedState<Command> {
   }
 
   protected execute(command: Command, index: number): Uint8Array {
-    return this.table.apply(command, index)
+    const wasUpgraded = this.isUpgraded
+    const results = this.table.apply(command, index)
+    if (!wasUpgraded && this.isUpgraded) this.#upgraded.resolve()
+    return results
   }
 
   protected needs(page: number): boolean {
@@ -147,7 +134,7 @@ export class JobState extends PagedState<Command> {
 
   override restore(bytes: Uint8Array): void {
     super.restore(bytes)
-    this.#gateSnapshots()
+    if (this.isUpgraded) this.#upgraded.resolve()
     this.onRestored()
   }
 

@@ -21,6 +21,7 @@ class Notes extends PagedState<string> {
   indexes: number[] = []
   bytes = 0
   pinnedBytes = 0
+  isUpgraded = true
   execute(_, index) {
     this.indexes.push(index)
     return new Uint8Array()

@@ -15,7 +15,6 @@ import type {
 } from '../../../../protocols/replicated-topics/messages.ts'
 import type { PageFormat } from '../../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
-import type { ApplyContext, Outcome } from '../../../consensus/replica/types.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
@@ -53,7 +52,6 @@ export class TopicState extends PagedState<Command> {
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
     this.table.log.onReleased = this.#release
-    this.#deferSnapshots()
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
@@ -68,25 +66,6 @@ export class TopicState extends PagedState<Command> {
 
   get isUpgraded(): boolean {
     return this.table.log.version === COMMAND_VERSION
-  }
-
-  /**
-   * A snapshot restores a table with the newest rules, under which the rest of an old log would evict other
-   * publications. A table of version 1 therefore takes no snapshot until the next leader's first command upgrades it.
-   */
-  #deferSnapshots(): void {
-    if (!this.isUpgraded) this.boundary = 0
-  }
-
-  override apply(data: Uint8Array, context: ApplyContext): Outcome {
-    const outcome = super.apply(data, context)
-    this.#deferSnapshots()
-    return outcome
-  }
-
-  override restore(bytes: Uint8Array): void {
-    super.restore(bytes)
-    this.#deferSnapshots()
   }
 
   /** A recovery replaces the whole log by a snapshot, so no old command can follow. */
