@@ -31,7 +31,7 @@ export const spending: readonly Mutant[] = [
     ...SPENDING,
     name: 'a report after a timeout is lost',
     file: 'src/jobs/worker/step-meter.ts',
-    find: 'this.#corrections?.addSoon(this)',
+    find: 'this.#corrections.addSoon(this)',
     replace: 'void 0'
   },
   {
