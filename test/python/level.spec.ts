@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { incompatible, PROTOCOL_LEVEL, RELEASE } from '../../protocols/level.ts'
 import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { needs, packagePython } from '../kit/programs.ts'
 import { ROOT } from '../kit/project.ts'
 import { Site } from './site.ts'
@@ -45,7 +46,10 @@ print(level.PROTOCOL_LEVEL, phoenix_mesh.__version__, level.gateway_without_leve
     const message = incompatible('The Python worker', next, 'this gateway').message
     await assertRefused(site, url, message, { LEVEL: String(next.level) })
 
-    await using released = await Site.start(root)
-    await assertRefused(released, (await released.gateway()).url, GATEWAY_WITHOUT_LEVEL, {})
+    const { createNode } = await importFrom(root)
+    const transports = { http2: { listen: '127.0.0.1:0' } }
+    await using released = await createNode({ listen: ['/ip4/127.0.0.1/tcp/0'], logger: false, transports })
+    await assertRefused(site, released.endpoints[0]!, GATEWAY_WITHOUT_LEVEL, {})
+    assert.deepEqual(released.agents('levelled'), [])
   })
 })

@@ -10,7 +10,6 @@ import { type Agent, createNode, type JobRecord, type Node } from '../../src/ind
 import { bundled } from '../kit/bundled.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
-import { importRelease } from '../kit/import-release.ts'
 import { packagePython } from '../kit/programs.ts'
 import { ROOT } from '../kit/project.ts'
 import { until } from '../kit/until.ts'
@@ -71,26 +70,22 @@ export interface PythonOptions {
 export class Site implements AsyncDisposable {
   readonly #started = new AsyncDisposableStack()
   readonly #workers: Program[] = []
-  #root!: string
   #folder!: string
   #front!: Agent
   node!: Node
 
-  /** `root` is that of the release which all its nodes run. */
-  static async start(root = ROOT): Promise<Site> {
+  static async start(): Promise<Site> {
     const site = new Site()
-    site.#root = root
     site.#folder = site.#started.use(await temporaryFolder()).path
-    const create = root === ROOT ? createNode : (await importRelease(root)).createNode
     const voter = { dataDir: join(site.#folder, 'voter'), controlPlane: { expect: 1 } }
-    site.node = site.#started.use(await create({ listen: ['/ip4/127.0.0.1/tcp/0'], logger: false, ...voter }))
+    site.node = site.#started.use(await createNode({ listen: ['/ip4/127.0.0.1/tcp/0'], logger: false, ...voter }))
     site.#front = await site.node.agent('front')
     return site
   }
 
   async gateway(): Promise<Gateway> {
     const address = `127.0.0.1:${await freePort()}`
-    const cli = bundled(pathToFileURL(join(this.#root, 'src/cli/main.ts'))).pathname
+    const cli = bundled(pathToFileURL(join(ROOT, 'src/cli/main.ts'))).pathname
     const places = ['--listen', '127.0.0.1:0', '--bootstrap', String(this.node.multiaddrs[0]), '--http', address]
     const gateway = this.#run(process.execPath, [cli, 'start', '--no-data', '--name', address, ...places], {})
     const url = `http://${address}`

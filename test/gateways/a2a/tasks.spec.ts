@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
 import { z } from 'zod'
-import { releaseRoot, SECOND_RELEASE } from '../../../scripts/release.ts'
+import { writeFiles } from '../../../scripts/upgrade/fixtures.ts'
 import { createNode, defineAgent, MeshError, type Node, type NodeOptions } from '../../../src/index.ts'
 import { LIBRARY } from '../../kit/entry-points.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
-import { needs } from '../../kit/programs.ts'
 import { until } from '../../kit/until.ts'
 import { eventsOf, messageOf, RpcClient, stateOf, TOKENS } from './kit.ts'
 
@@ -150,14 +151,13 @@ for (const mode of ['local', 'replicated'] as const) {
       await until('the abort', () => signal.aborted)
     })
 
-    needs('git', 'tar').it('include those that the second release has stored [slow]', async () => {
-      const dataDir = join(folder.path, 'release')
-      const release = await import(join(releaseRoot(SECOND_RELEASE), 'src/index.ts'))
-      const old: Node = await release.createNode(gatewayOptions(undefined, { dataDir }))
-      await host(old)
-      const { id } = await clientOf(old).send([{ data: { day: '?' } }], { metadata: { skill: 'book' } })
-      await old.stop()
-      await using node = await createNode(gatewayOptions(mode, { dataDir, bootstrap }))
+    it('include one that 0.1.0 has stored while it waited for input', async () => {
+      const dataDir = join(folder.path, 'stored')
+      const recording = await readFile(join(import.meta.dirname, 'waiting-task-0.1.0b.json.gz'))
+      const { id, files } = JSON.parse(gunzipSync(recording).toString())
+      writeFiles(dataDir, files)
+      const options = gatewayOptions(mode, { dataDir, bootstrap })
+      await using node = await createNode({ ...options, a2a: { ...options.a2a, taskTtl: 2 ** 40 } })
       await node.ready()
       const done = await clientOf(node).send([{ data: { day: 'Friday' } }], { taskId: id })
       assert.deepEqual([done.history.length, done.artifacts[0].parts], [3, [{ text: 'booked Friday' }]])
