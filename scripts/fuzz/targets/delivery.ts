@@ -431,7 +431,7 @@ export const delivery: readonly Target[] = [
     name: 'subscriber listing with lifetime',
     read: listings.decodeTimedListing,
     write: listings.encodeTimedListing,
-    inputs: [Uint8Array.of(9, 1, 0x70, 1, 2, 3, 0, 1, 1, 0x3e, 1, 0)]
+    inputs: [Uint8Array.of(9, 1, 0x70, 1, 2, 0, 1, 1, 0x3e, 1, 0)]
   }),
   target({
     name: 'subscriber listing',
