@@ -7,16 +7,6 @@ import { writeFileSync } from 'node:fs'
 
 const NATIVE_IMPORT = '#phoenix-mesh/native'
 
-/**
- * pnpm fails on the install script of msgpackr-extract, so the package depends on its binaries directly. A file tracer
- * needs the literal path of each.
- */
-const EXTRACT_CASES = [
-  ...['darwin-arm64', 'darwin-x64', 'linux-arm', 'linux-arm64', 'linux-x64'].map((it) => [it, `${it}/node.napi.glibc`]),
-  ...['linux-arm', 'linux-arm64', 'linux-x64'].map((it) => [`${it}-musl`, `${it}/node.napi.musl`]),
-  ['win32-x64', 'win32-x64/node.napi']
-].map(([platform, file]) => `case '${platform}': return require('@msgpackr-extract/msgpackr-extract-${file}.node')`)
-
 /** The source of a function that loads each package with native code. */
 export const NATIVE = {
   '@chainsafe/libp2p-quic': "() => import('@chainsafe/libp2p-quic')",
@@ -26,14 +16,6 @@ export const NATIVE = {
       require('node:path').join(__dirname, \`../../sodium-native/prebuilds/\${process.platform}-\${process.arch}/sodium-native.node\`)
     )
     return require('sodium-native')
-  }`,
-  'msgpackr-extract': `() => {
-    const libc = require('node:fs').existsSync('/etc/alpine-release') ? '-musl' : ''
-    try {
-      switch (\`\${process.platform}-\${process.arch}\${libc}\`) {
-        ${EXTRACT_CASES.join('\n        ')}
-      }
-    } catch {}
   }`
 }
 

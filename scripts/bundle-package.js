@@ -94,10 +94,9 @@ const withoutRequire = {
     let result = code.replace(/(?<![\w.$'"])require\((['"])([\w:/]+)\1\)/g, (call, _, name) =>
       isBuiltin(name) ? `globalThis.process.getBuiltinModule('${name}')` : call
     )
-    if (isOwn ? code.includes('createRequire(import.meta.url)') : pathOf(id).endsWith('msgpackr/node-index.js')) {
+    if (isOwn && code.includes('createRequire(import.meta.url)')) {
       for (const [, name] of code.matchAll(/(?:\brequire|import\.meta\.url\))\(['"]([^'"]+)['"]\)/g)) required.add(name)
       result = result.replaceAll('createRequire(import.meta.url)', '__load')
-      if (!isOwn) result = result.replace(/\brequire\b/g, '__load')
       result += `\nimport __load from ${JSON.stringify(LOADER)}`
     }
     // Every line stays where it was, so the source map is still valid.

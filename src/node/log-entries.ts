@@ -12,9 +12,7 @@ const PARKING_PROBLEMS = {
     'Use ctx.sleep() or the "timeout" of ctx.waitFor().',
   'foreign-promises':
     'stays on its worker while it waits, and the losers of its races may take notifications, because a library has ' +
-    'replaced Promise.race(). Use ctx.race().',
-  'old-leader':
-    'has more to do beside its wait, but the leader cannot wake it before that wait ends. Upgrade the voters.'
+    'replaced Promise.race(). Use ctx.race().'
 }
 
 /** The log level of each event kind. Kinds that are not listed are warnings, which the default log shows. */

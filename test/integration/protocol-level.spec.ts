@@ -8,7 +8,7 @@ import { tcp } from '@libp2p/tcp'
 import { yamux } from '@libp2p/yamux'
 import { createLibp2p } from 'libp2p'
 import { encodeVersion, PROTOCOL_LEVEL, RELEASE } from '../../protocols/level.ts'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { COMMITS, releaseRoot } from '../../scripts/release.ts'
 import { createNode } from '../../src/index.ts'
 import { gossip } from '../../src/network/broadcast.ts'
 import { defaultHostLimits } from '../../src/network/limits.ts'
@@ -110,7 +110,7 @@ describe('the protocol level', () => {
 needs('git', 'tar').describe('a node of 0.5.0 [slow]', () => {
   const OLD = '0.5.0 or earlier (protocol level 0)'
   const oldNode = async (options) =>
-    (await importRelease(releaseRoot(LATEST_RELEASE))).createNode({ logger: false, ...options })
+    (await importRelease(releaseRoot(COMMITS['0.5.0']))).createNode({ logger: false, ...options })
 
   for (const [transport, options] of [
     ['TCP', { listen }],

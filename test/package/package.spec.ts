@@ -537,7 +537,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     after(() => app[Symbol.asyncDispose]())
 
     it('has its native code', async () => {
-      assert.equal(await runIn(app.path, process.execPath, 'native.mjs'), 'msgpackr-extract,sodium-native')
+      assert.equal(await runIn(app.path, process.execPath, 'native.mjs'), 'sodium-native')
     })
 
     it("keeps the manual's node across a reload in next dev, and streams an answer", () => checkRecipeInDev(app.path))

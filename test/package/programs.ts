@@ -133,7 +133,7 @@ import { createNode } from 'phoenix-mesh'
 const node = await createNode({ privateNetwork: '/key/swarm/psk/1.0.0/\\n/base16/\\n' + '0'.repeat(64) })
 await node.stop()
 const loaded = process.report.getReport().sharedObjects.filter((path) => path.endsWith('.node'))
-console.log(loaded.map((path) => /msgpackr-extract|sodium-native/.exec(path)).sort().join())
+console.log(loaded.map((path) => /sodium-native/.exec(path)).sort().join())
 `
 
 /** Prints the path of the first export that a gRPC collector receives. */

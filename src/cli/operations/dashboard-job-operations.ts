@@ -72,13 +72,14 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
     dashboardJobs: async (params, signal) => {
       const filter = filterOf(params)
       const page = await list(params, signal)
-      if (filter.idPrefix === undefined || parseParameters(shape.page, params).after !== undefined) return page
+      const { agent: _, state: __, idPrefix, ...others } = filter
+      const isRefined = Object.values(others).some((value) => value !== undefined)
+      if (idPrefix === undefined || isRefined || parseParameters(shape.page, params).after !== undefined) return page
       // A complete id comes first, however many newer ids begin with it.
-      const exact = await search(jobs, filter.idPrefix, filter, reading(signal))
+      const exact = await search(jobs, idPrefix, filter, reading(signal))
       const missing = exact.filter((job) => !page.jobs.some(({ agent, id }) => agent === job.agent && id === job.id))
       return { ...page, jobs: [...missing, ...page.jobs] }
     },
-    dashboardFilteredJobs: list,
     dashboardJob: async (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)
       const job = await jobs.get(agent, id, reading(signal))

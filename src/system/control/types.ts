@@ -26,8 +26,7 @@ export type Operation = (params: unknown, signal: AbortSignal) => unknown | Prom
 
 export type Operations = Readonly<Record<string, Operation>>
 
-/** Values of `details.reason`. They tell the socket's own errors from an operation's errors with the same code. */
-export const UNKNOWN_OPERATION = 'unknown-operation'
+/** A value of `details.reason`. It tells the socket's own error from an operation's error with the same code. */
 export const SOCKET_CLOSED = 'control-socket-closed'
 
 /** Line limit in bytes, enough for a 16 MiB message after JSON escaping. */

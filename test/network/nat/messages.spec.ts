@@ -49,6 +49,11 @@ describe('NAT traversal messages', () => {
     assert.throws(() => decodeFields(encodeFields([[2 ** 29, 7]])), { code: 'ERR_MALFORMED' })
   })
 
+  it('reject a truncated varint of any length', () => {
+    for (let length = 0; length < 10; length++)
+      assert.throws(() => decodeFields(Uint8Array.of(8, ...Array(length).fill(0x80))), { code: 'ERR_MALFORMED' })
+  })
+
   it('decode or throw ERR_MALFORMED for any input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {

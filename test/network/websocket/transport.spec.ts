@@ -8,14 +8,11 @@ import { promisify } from 'node:util'
 import type { MultiaddrConnection } from '@libp2p/interface'
 import { webSockets } from '@libp2p/websockets'
 import { WebSocket } from 'ws'
-import { RELEASE_0_4, releaseRoot } from '../../../scripts/release.ts'
 import { createNode } from '../../../src/index.ts'
 import { ConnectionGate } from '../../../src/network/gate/connection-gate.ts'
 import { makeSwarmKey } from '../../../src/network/private-network.ts'
 import { MAX_MESSAGE_BYTES } from '../../../src/network/websocket/connect.ts'
 import { freePort } from '../../kit/free-port.ts'
-import { importRelease } from '../../kit/import-release.ts'
-import { needs } from '../../kit/programs.ts'
 import { Loopback, until } from '../loopback.ts'
 import { assertEchoes, isolateProxySettings, portOf, WS } from './helpers.ts'
 
@@ -164,21 +161,20 @@ describe('the WebSocket transport', () => {
     }
   })
 
-  needs('git', 'tar').it('shares a mesh with released nodes, with and without webSockets() [slow]', async function () {
+  it('shares a mesh among nodes with and without webSockets() [slow]', async function () {
     this.timeout(240_000)
-    const released = await importRelease(releaseRoot(RELEASE_0_4))
     const added = { nat: true, libp2p: { transports: [webSockets()] } }
-    await using old = await released.createNode({ ...added, listen: WS })
+    await using seed = await createNode({ ...added, listen: WS })
     const [tcp, ws] = [`127.0.0.1:${await freePort()}`, `ws://127.0.0.1:${await freePort()}`]
     // AutoNAT would take any name but localhost for the node's public IP address.
     const { lookup } = dns
     mock.method(dns, 'lookup', (_: string, options: object, done: () => void) => lookup('127.0.0.1', options, done))
-    const bootstrap = `ws://mesh.test:${portOf(old.multiaddrs[0])}`
+    const bootstrap = `ws://mesh.test:${portOf(seed.multiaddrs[0])}`
     await using hub = await createNode({ nat: true, listen: [tcp, ws], announce: [`${ws}/mesh`, tcp], bootstrap })
     await using hidden = await createNode({ ...added, listen: [], bootstrap: `${ws}/mesh` })
-    await using plain = await released.createNode({ bootstrap: tcp })
-    await Promise.all([old, hub, hidden, plain].map((node) => node.ready({ peers: 3, timeout: 60_000 })))
-    await assertEchoes(old, hub, 3_000_000)
+    await using plain = await createNode({ bootstrap: tcp })
+    await Promise.all([seed, hub, hidden, plain].map((node) => node.ready({ peers: 3, timeout: 60_000 })))
+    await assertEchoes(seed, hub, 3_000_000)
     await assertEchoes(plain, hidden)
   })
 })
