@@ -19,8 +19,8 @@ import { until } from '../kit/until.ts'
 const ids = { ms: 0, counter: 0, time: undefined, trace: undefined, extra: undefined }
 
 /** Encodes a message to the agent `victim` as the first of a stream. */
-function message(data: Uint8Array, type = 'note', compression = 0): Uint8Array {
-  const attributes = { source: '/stranger', type, routing: { target: 'victim' } }
+function message(data: Uint8Array, type = 'note', compression = 0, peer?: string): Uint8Array {
+  const attributes = { source: '/stranger', type, routing: { target: 'victim', ...(peer && { peer }) } }
   return encodeStandalone({ ...ids, attributes, id: '1', code: compression | DataCode.bytes, data })
 }
 
@@ -98,12 +98,15 @@ describe('attack: a stream that is abused [slow]', () => {
   it('by a slow writer that stops mid-frame', () =>
     costs('ERR_LIMIT', /unfinished/, (stream) => stream.send(frame(Kind.message | COUNTED, bomb()).subarray(0, 100))))
 
-  /** Sends up to `most` requests in batches of 100. */
+  /** Sends up to `most` requests in batches of 100. They name the node, which would otherwise return the surplus. */
   const asking = (type: string, most: number) => async (stream: Stream) => {
     let call = 0
     const ask = (): Uint8Array => {
       const head = Uint8Array.of(...varint(call++), 0, 0)
-      return frame(calls.Kind.request | COUNTED, Buffer.concat([head, message(new Uint8Array(1), type)]))
+      return frame(
+        calls.Kind.request | COUNTED,
+        Buffer.concat([head, message(new Uint8Array(1), type, 0, String(node.peerId))])
+      )
     }
     await until('it to be too much', () => {
       for (let i = 0; i < 100 && call < most && stream.status === 'open'; i++) stream.send(ask())
