@@ -11,6 +11,7 @@ async function submitted(size: number) {
   const feeder = new Feeder({
     clock: { now: () => 0, endOfIteration: (fn: () => void) => deferred.push(fn) },
     state: { table, peek: () => ({}) },
+    roster: { silent: new Map() },
     scheduler: new Scheduler({ table } as never),
     dispatcher: { start: (row: number) => started.push(row) }
   } as never)
