@@ -122,6 +122,14 @@ describe('the documents', () => {
     assert(JSON.parse(readRepositoryFile('package.json')).files.includes('docs'))
   })
 
+  it('link each entry of the changelog to a guide', () => {
+    const entries = readRepositoryFile('CHANGELOG.md').match(/^- .*(\n {2}.*)*/gm)!
+    assert.deepEqual(
+      entries.filter((entry) => !entry.includes('](docs/')),
+      []
+    )
+  })
+
   it('name the file of each method in the tables of ARCHITECTURE.md', () => {
     for (const [, what, where] of rows(readRepositoryFile('ARCHITECTURE.md'), /^\d+$/)) {
       const sources = Array.from(where!.matchAll(/`([^`]+\.ts)`/g), ([, path]) => readRepositoryFile(path!))
