@@ -72,6 +72,3 @@ function publish(staging: string, root: string): void {
     throw new Error(`${root} holds an incomplete copy of the release. Delete it and try again.`, { cause })
   }
 }
-
-export const SECOND_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
-export const RELEASE_0_4 = COMMITS['0.4.0']!

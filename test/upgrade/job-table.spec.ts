@@ -14,7 +14,7 @@ import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 import { systemClock } from '../../src/system/clock.ts'
 
-const LIMITS = { backlog: 100, backlogBytes: 2 ** 20, progressBytes: 2 ** 20, ttl: 1_000, hasRules: false, version: 4 }
+const LIMITS = { backlog: 100, backlogBytes: 2 ** 20, progressBytes: 2 ** 20, ttl: 1_000, hasRules: false }
 
 const bytesOf = (base64: string): Buffer => Buffer.from(base64, 'base64')
 

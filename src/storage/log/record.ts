@@ -17,7 +17,6 @@ import zlib from 'node:zlib'
  * New files have this format. Format 1 has the same layout, and is read in the same way.
  */
 export const FORMAT = 2
-export const SHARED_HEADS_FORMAT = 2
 export const HEADER_BYTES = 24
 
 const RECORD_MAGIC = 0xb7e3_9c5a

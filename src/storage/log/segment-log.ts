@@ -139,11 +139,6 @@ export class SegmentLog {
     this.#rollOver = true
   }
 
-  /** Writes the open group and all later ones to segments of this format. */
-  raiseFormat(_format: number): void {
-    this.rollOver()
-  }
-
   /**
    * Resolves once all records appended so far are on disk. Rejects with `ERR_STORAGE` if a write fails. All unsynced
    * records are then discarded, and their indexes are reused.
