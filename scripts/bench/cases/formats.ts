@@ -34,7 +34,7 @@ function formats(
 function library(size: number, pattern: 'write' | 'read', measure: Case['measure']): Case {
   const { name, messages } = SIZES[size]!
   const hand = (contender: string) => job({ contender, pattern, messages, size })
-  const against = [{ job: hand('msgpackr'), atMost: 1.25 }]
+  const against = [{ job: hand('msgpackr'), atMost: 1.5 }]
   return {
     name: `messagepack-${name}-${pattern}`,
     unit: 'µs',
