@@ -14,6 +14,8 @@ const CLOCK_SKEWS_MS = [0, 120_000, 3_300_000]
 /** Time in which the overlay heals after a crash, and in which every gap is reported, in ms. */
 const HEALING_MS = 12_000
 const SETTLING_MS = 45_000
+/** A publisher that has crashed silently counts as reconnecting until the resume timeout, and its gap follows that. */
+const CRASH_GAP_MS = 80_000
 
 /**
  * Checks that each acknowledged subscription gets every publication that it is owed, once and in order, or an
@@ -60,6 +62,7 @@ class Cluster {
   /** Starts the readers that have not read so far. */
   readonly #unblock = Promise.withResolvers<void>()
   #healsAt = 0
+  #gapsDueAt = 0
 
   constructor(sim: SimulationRun, mesh: Mesh, disks: boolean) {
     this.#sim = sim
@@ -176,6 +179,7 @@ class Cluster {
     if (victim === undefined) return
     if (this.#sim.chance.happens(0.5)) await this.#mesh.advance(16_000)
     this.#remove(victim, 'crashed')
+    this.#gapsDueAt = this.#mesh.now + CRASH_GAP_MS
     this.#mesh.crash(victim.index, { silent: this.#sim.chance.happens(0.4) })
     await this.#mesh.advance(HEALING_MS)
   }
@@ -199,7 +203,8 @@ class Cluster {
   async settle(): Promise<void> {
     this.#heal()
     this.#unblock.resolve()
-    await this.#mesh.advance(SETTLING_MS * (this.#history.hadPartition ? 2 : 1))
+    const settling = SETTLING_MS * (this.#history.hadPartition ? 2 : 1)
+    await this.#mesh.advance(Math.max(settling, this.#gapsDueAt - this.#mesh.now))
     this.#history.check()
   }
 }
