@@ -33,9 +33,14 @@ export function decodeSegment(segment: string): string {
 /** Splits a query or a form into its names and values, which keep their escapes. */
 export function fieldsOf(text: string): [name: string, value: string][] {
   const fields: [string, string][] = []
-  for (const field of text.replaceAll('+', ' ').split('&')) {
-    const end = field.includes('=') ? field.indexOf('=') : field.length
-    if (field !== '') fields.push([field.slice(0, end), field.slice(end + 1)])
+  const spaced = text.includes('+') ? text.replaceAll('+', ' ') : text
+  for (let start = 0, end = 0; start < spaced.length; start = end + 1) {
+    end = spaced.indexOf('&', start)
+    if (end < 0) end = spaced.length
+    const field = spaced.slice(start, end)
+    const equals = field.indexOf('=')
+    if (equals >= 0) fields.push([field.slice(0, equals), field.slice(equals + 1)])
+    else if (field !== '') fields.push([field, ''])
   }
   return fields
 }

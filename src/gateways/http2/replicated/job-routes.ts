@@ -1,3 +1,5 @@
+/** Runs the requests about replicated jobs, and ends them when their client leaves or the gateway stops. */
+
 import type { Clock } from '../../../base/ports.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
 import type { Jobs } from '../../../jobs/types.ts'

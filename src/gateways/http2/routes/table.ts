@@ -17,15 +17,15 @@ export interface PathMatch {
 
 /** A node in the trie of path segments. */
 interface TrieNode {
-  readonly children: Map<string, TrieNode>
+  readonly literals: Map<string, TrieNode>
+  /** The child that takes any other segment. */
+  variable: TrieNode | undefined
   readonly routes: Map<string, Route>
   /** The name and index of each variable segment on the way here. */
   readonly variables: readonly (readonly [name: string, index: number])[]
   decode: (segment: string) => string
 }
 
-/** The key of the child that takes any segment. No segment of a path contains it. */
-const ANY = '/'
 const ROOT = nodeOf([])
 
 for (const route of ROUTES) {
@@ -35,10 +35,12 @@ for (const route of ROUTES) {
 
 /** Returns undefined for an unknown path. Ignores the query string. A literal segment wins over a variable one. */
 export function matchPath(pathAndQuery: string): PathMatch | undefined {
-  const segments = pathAndQuery.split('?', 1)[0]!.split('/')
+  const end = pathAndQuery.indexOf('?')
+  const segments = (end < 0 ? pathAndQuery : pathAndQuery.slice(0, end)).split('/')
   let node: TrieNode | undefined = ROOT
   for (const segment of segments) {
-    node = node.children.get(segment) ?? node.children.get(ANY)
+    // A lookup hashes the segment, which is slow for a long id.
+    node = (node.literals.size > 0 ? node.literals.get(segment) : undefined) ?? node.variable
     if (node === undefined) return undefined
   }
   if (node.routes.size === 0) return undefined
@@ -51,16 +53,19 @@ export function matchPath(pathAndQuery: string): PathMatch | undefined {
 }
 
 function nodeOf(variables: TrieNode['variables']): TrieNode {
-  return { children: new Map(), routes: new Map(), variables, decode: decodeSegment }
+  return { literals: new Map(), variable: undefined, routes: new Map(), variables, decode: decodeSegment }
 }
 
 function insert(pattern: string, route: Route): void {
   let node = ROOT
   for (const [index, segment] of pattern.split('/').entries()) {
-    const key = segment.startsWith('{') ? ANY : segment
-    const variables = key === ANY ? [...node.variables, [segment.slice(1, -1), index] as const] : node.variables
-    if (!node.children.has(key)) node.children.set(key, nodeOf(variables))
-    node = node.children.get(key)!
+    if (segment.startsWith('{')) {
+      node.variable ??= nodeOf([...node.variables, [segment.slice(1, -1), index]])
+      node = node.variable
+    } else {
+      if (!node.literals.has(segment)) node.literals.set(segment, nodeOf(node.variables))
+      node = node.literals.get(segment)!
+    }
   }
   node.decode = route.decode ?? decodeSegment
   node.routes.set(route.method, route)
