@@ -7,7 +7,7 @@ import { CHANNELS, MAX_ASKED, MAX_PEER_BYTES, MAX_REPAIR, MAX_SIGNATURE_BYTES, S
 import type { NumberedBatch, Packet, Repair, SignedPacket, Skip } from './messages.ts'
 import { ACKNOWLEDGEMENT, STREAM_ACK, SYNC } from './messages.ts'
 
-export { BatchWriter, isSameStamp, messagesOf, readBatch, SAME_STAMP, type Visit } from './batch.ts'
+export { BatchWriter, isSameStamp, messagesOf, readBatch, SAME_STAMP } from './batch.ts'
 
 const domain = new TextEncoder().encode(SIGNATURE_DOMAIN)
 

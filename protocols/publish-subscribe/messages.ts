@@ -47,12 +47,8 @@ export const ACKNOWLEDGEMENT = b.struct({
   subscribers: b.count
 })
 
-export type Acknowledgement = b.Infer<typeof ACKNOWLEDGEMENT>
-
-export const SYNC = b.struct({ token: b.count, channel: b.integer(0, CHANNELS - 1), number: b.count })
-
 /** A barrier: acknowledged once all earlier frames and the channel's packets up to `number` are delivered. */
-export type Sync = b.Infer<typeof SYNC>
+export const SYNC = b.struct({ token: b.count, channel: b.integer(0, CHANNELS - 1), number: b.count })
 
 /** Requests the missing packets `from` to `to`, inclusive. */
 export interface Repair {
