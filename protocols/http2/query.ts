@@ -123,8 +123,8 @@ export const PARAMETERS = {
     commands: ['boolean', 'The worker runs its handlers through the route commands. Implies confirm'],
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes'],
-    level: ['integer', 'The protocol level of the Python package. Other workers leave it out', [1, 2 ** 31 - 1]],
-    release: ['string', "The Python package's version, for the error about another level"]
+    level: ['integer', 'The protocol level of the worker. Required with commands', [1, 2 ** 31 - 1]],
+    release: ['string', "The worker's version, for the error about another level"]
   },
   step: {
     ...STEP,

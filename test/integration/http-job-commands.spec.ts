@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { PROTOCOL_LEVEL } from '../../protocols/level.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { plainNode } from '../kit/plain-http.ts'
 
@@ -10,7 +11,7 @@ describe('the route commands', function () {
   let count = 0
 
   const result = () => gateway.node.jobs.result(agent, 'job')
-  const pull = async (query = '?commands=true') =>
+  const pull = async (query = `?commands=true&level=${PROTOCOL_LEVEL}`) =>
     (await gateway.post(`/agents/${agent}/jobs${query}`, undefined, { prefer: 'wait=50' })).body
 
   /** Begins an attempt. Its commands belong to the handler unless they name another frame. */

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { incompatible, PROTOCOL_LEVEL, RELEASE } from '../../protocols/level.ts'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { COMMITS, releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { needs, packagePython } from '../kit/programs.ts'
 import { ROOT } from '../kit/project.ts'
@@ -38,12 +38,12 @@ print(level.PROTOCOL_LEVEL, phoenix_mesh.__version__, level.gateway_without_leve
   })
 
   needs('git', 'tar').it('separates it from any other level, in both directions [slow]', async () => {
-    const root = releaseRoot(LATEST_RELEASE)
+    const root = releaseRoot(COMMITS['0.5.0'])
     await using site = await Site.start()
     const { url } = await site.gateway()
-    await assertRefused(site, url, incompatible('The Python worker', { level: 0 }, 'this gateway').message, {}, root)
+    await assertRefused(site, url, incompatible('The worker', { level: 0 }, 'this gateway').message, {}, root)
     const next = { level: PROTOCOL_LEVEL + 1, release: RELEASE }
-    const message = incompatible('The Python worker', next, 'this gateway').message
+    const message = incompatible('The worker', next, 'this gateway').message
     await assertRefused(site, url, message, { LEVEL: String(next.level) })
 
     const { createNode } = await importFrom(root)

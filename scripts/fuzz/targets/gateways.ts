@@ -22,7 +22,7 @@ import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
 import { fromPlain } from '../../../protocols/http2/plain.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/query.ts'
-import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
+import { fromSegment, parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
 import { restoreRequest } from '../../../src/gateways/a2a/conventions.ts'
 import { parsePrefix } from '../../../src/gateways/http2/public-url.ts'
 import { matchPath } from '../../../src/gateways/http2/routes/table.ts'
@@ -246,6 +246,7 @@ export const gateways: readonly Target[] = [
       '/replicated/limits'
     ].map((path) => Buffer.from(path))
   }),
+  target({ name: 'HTTP path segment', read: (input) => fromSegment(text(input)), inputs: [Buffer.from('a%2Fb')] }),
   target({
     name: 'HTTP query',
     read: (input) => parseQuery(text(input), PARAMETERS.requests),

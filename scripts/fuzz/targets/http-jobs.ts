@@ -6,6 +6,7 @@ import { parseChannelMessage } from '../../../protocols/http2/channel.ts'
 import { type Command, parseCommands, readCommands as readRequest } from '../../../protocols/http2/commands.ts'
 import { parseStepError, WORKER_CALLS } from '../../../protocols/http2/jobs.ts'
 import { asksReplication, PARAMETERS, parseQuery, splitLimit } from '../../../protocols/http2/query.ts'
+import { checkLevelOfPull } from '../../../protocols/http2/worker-level.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 import { AMOUNTS, LIMIT, TERMS } from '../../../protocols/replicated-jobs/limits.ts'
 import {
@@ -23,7 +24,7 @@ import { editedTarget } from './edited.ts'
 import { checkError, providerErrors } from './providers.ts'
 import { type Target, target } from './target.ts'
 
-const codes = ['ERR_MALFORMED', 'ERR_USAGE', 'ERR_CONFIG'] as const
+const codes = ['ERR_MALFORMED', 'ERR_USAGE', 'ERR_CONFIG', 'ERR_INCOMPATIBLE'] as const
 
 const json = (value: object): Uint8Array => Buffer.from(JSON.stringify(value))
 
@@ -106,6 +107,7 @@ function readQuery(input: Uint8Array): void {
   const path = Buffer.from(input).toString()
   const [route, parameters = {}] = Object.entries(PARAMETERS).find(([name]) => path.startsWith(`${name}?`)) ?? []
   asksReplication(path)
+  if (route === 'jobs') checkLevelOfPull(path)
   const query = parseQuery(path, parameters)
   if (route === 'submit') checkTerms(query)
   if (route === 'child') checkTerms(childOptionsOf(query))
@@ -121,7 +123,7 @@ const queries = [
   'store?name=ask&failed=1&used=model:a:12',
   'wait?name=w&for=approve&for=reject&timeout=5',
   'sleep?name=nap&ms=5',
-  'jobs?type=a&commands=true&lease=5',
+  'jobs?type=a&commands=true&lease=5&level=1&release=0.6.0',
   'messages?durable=replicated'
 ]
 

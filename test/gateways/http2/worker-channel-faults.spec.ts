@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { MAX_ITEM_BYTES } from '../../../protocols/http2/channel.ts'
+import { PROTOCOL_LEVEL } from '../../../protocols/level.ts'
 import type { GatewayItem } from '../../../scripts/simulate/scenarios/http-workers/connection.ts'
 import { LATENCY_MS, workerMesh, workerMeshOn } from './worker-mesh.ts'
 
@@ -19,6 +20,7 @@ function connect(kit: Kit, gateway: string, hello: object, ...first: object[]) {
   const send = (...all: object[]) => connection.send(all)
   connection.onItems = (more) => items.push(...more)
   connection.onClose = () => (state.isClosed = true)
+  send({ op: 'level', level: PROTOCOL_LEVEL, release: '1.0' })
   send({ op: 'hello', worker: 'one', concurrency: 1, lease: LEASE_MS, operations: [{ type: '*' }], ...hello }, ...first)
   void (async () => {
     for (; !state.isClosed; await balancer.sleep(100)) send()

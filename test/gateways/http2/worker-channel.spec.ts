@@ -11,6 +11,8 @@ import { AUDIENCE, MockIssuer } from './mock-issuer.ts'
 const TOKEN = 'sixteen-letters-or-more'
 const HELLO = { op: 'hello', worker: 'one', concurrency: 1, lease: 30_000, operations: [{ type: 'ask' }] }
 
+const LEVEL = { op: 'level', level: PROTOCOL_LEVEL, release: '1.0' }
+
 const socketTo = (url: string, headers = {}, agent = 'worker') =>
   new WebSocket(`${url.replace('http', 'ws')}/agents/${agent}/channel`, { headers })
 
@@ -42,6 +44,8 @@ async function connect(url: string, headers = {}) {
 
 async function serve(url: string, hello = {}, headers = {}) {
   const worker = await connect(url, headers)
+  worker.send(LEVEL)
+  assert.deepEqual(await worker.next(), { kind: 'level' })
   worker.send({ ...HELLO, ...hello }, { op: 'pull', until: 1 })
   assert.deepEqual(await worker.next(), { kind: 'ready' })
   return worker
@@ -73,7 +77,7 @@ describe("a worker's channel", () => {
     const next = { level: PROTOCOL_LEVEL + 1, release: '9.0.0' }
     const refusal = {
       code: 'ERR_INCOMPATIBLE',
-      detail: incompatible('The Python worker', next, 'this gateway').message
+      detail: incompatible('The worker', next, 'this gateway').message
     }
     using worker = await connect(gateway.url)
     worker.send({ op: 'level', ...next })
@@ -83,11 +87,15 @@ describe("a worker's channel", () => {
     assert.deepEqual(gateway.node.agents('worker'), [])
   })
 
-  it('needs no level from other workers that use the libraries of the Python package', async () => {
+  it('needs a level, as a pull with commands does, but no other pull', async () => {
     await using gateway = await plainNode()
-    using _worker = await serve(gateway.url, {}, { 'user-agent': 'Python/3.12 websockets/15.0' })
-    const headers = { 'user-agent': 'python-httpx/0.28.1', prefer: 'wait=0' }
-    assert.equal((await gateway.post('/agents/other/jobs?lease=1000&commands=true&type=a', null, headers)).status, 204)
+    using worker = await connect(gateway.url)
+    worker.send(HELLO)
+    assert.equal((await worker.next()).problem.code, 'ERR_INCOMPATIBLE')
+    const pull = (query: string) => gateway.post(`/agents/worker/jobs?type=a${query}`, null, { prefer: 'wait=0' })
+    assert.equal((await pull('&commands=true')).body.code, 'ERR_INCOMPATIBLE')
+    assert.deepEqual(gateway.node.agents('worker'), [])
+    assert.equal((await pull('')).status, 204)
   })
 
   it('leaves requests with another Upgrade header alone', async () => {
@@ -107,6 +115,8 @@ describe("a worker's channel", () => {
     it(`closes with an error after ${name}`, async () => {
       await using gateway = await plainNode()
       using worker = await connect(gateway.url)
+      worker.send(LEVEL)
+      await worker.next()
       worker.socket.send(message)
       assert.equal((await worker.next()).problem.code, code)
       await worker.closed

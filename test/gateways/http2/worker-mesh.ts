@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { CommandAnswer } from '../../../protocols/http2/commands.ts'
+import { PROTOCOL_LEVEL } from '../../../protocols/level.ts'
 import { Balancer, WorkerGateway } from '../../../scripts/simulate/scenarios/http-workers/balancer.ts'
 import type { Node } from '../../../src/index.ts'
 import { assemble } from '../../../src/node/assemble.ts'
@@ -36,7 +37,7 @@ export async function workerMeshOn(disks: { syncLatency?: [number, number] }, ..
     return { status, body: JSON.parse(body || 'null') }
   }
 
-  const pull = (name: string) => post(name, '/agents/worker/jobs?commands=true&lease=30000')
+  const pull = (name: string) => post(name, `/agents/worker/jobs?commands=true&level=${PROTOCOL_LEVEL}&lease=30000`)
 
   /** Begins an attempt. Its commands belong to the handler unless they name another frame. Later requests are held for `wait` seconds. */
   async function begin(holder: string, wait?: number) {

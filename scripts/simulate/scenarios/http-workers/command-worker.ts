@@ -1,6 +1,7 @@
 /** A worker that uses commands as the Python package does: over a channel if it has one, and otherwise on the routes. */
 
 import { pingIntervalOf } from '../../../../protocols/http2/channel.ts'
+import { PROTOCOL_LEVEL, RELEASE } from '../../../../protocols/level.ts'
 import type { Response } from './balancer.ts'
 import type { Cluster } from './cluster.ts'
 import { type AttemptHost, Channel, CommandAttempt } from './command-attempt.ts'
@@ -44,7 +45,8 @@ export class CommandWorker extends Worker implements AttemptHost {
     void this.#keepLeases()
     while (this.usesChannel ? !this.isDone : !this.isStopped) {
       if (this.usesChannel) await this.#connect()
-      else if (this.#free > 0) await this.#fetch(`/agents/${AGENT}/jobs?commands=true&lease=${LEASE_MS}&type=*`)
+      else if (this.#free > 0)
+        await this.#fetch(`/agents/${AGENT}/jobs?commands=true&level=${PROTOCOL_LEVEL}&lease=${LEASE_MS}&type=*`)
       await this.sleep(this.cluster.chance.pick([1, RETRY_MS]))
     }
   }
@@ -96,7 +98,8 @@ export class CommandWorker extends Worker implements AttemptHost {
       channel.heardAt = this.now
       for (const item of items) this.#take(channel, item)
     }
-    channel.send({ ...hello, operations: [{ type: '*' }] }, ...(this.isStopped ? [{ op: 'leave' }] : []))
+    const level = { op: 'level', level: PROTOCOL_LEVEL, release: RELEASE }
+    channel.send(level, { ...hello, operations: [{ type: '*' }] }, ...(this.isStopped ? [{ op: 'leave' }] : []))
     do this.#pull()
     while (
       !(await Promise.race([closed.promise, this.sleep(pingIntervalOf(LEASE_MS))])) &&

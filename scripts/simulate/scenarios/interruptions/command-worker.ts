@@ -7,6 +7,7 @@ import {
   type LateUndo,
   type WorkerEvent
 } from '../../../../protocols/http2/commands.ts'
+import { PROTOCOL_LEVEL } from '../../../../protocols/level.ts'
 import { membersOf } from '../../../../src/gateways/http2/workers/worker-values.ts'
 import type { Response } from '../http-workers/balancer.ts'
 import { type Call, Interpreter, type Notification, type Runtime, type StepCallOptions } from './interpreter.ts'
@@ -53,7 +54,7 @@ export class CommandWorker {
 
   async run(): Promise<void> {
     while (!this.isLeaving) {
-      const path = `/agents/${AGENT}/jobs?commands=true&lease=${LEASE_MS}`
+      const path = `/agents/${AGENT}/jobs?commands=true&level=${PROTOCOL_LEVEL}&lease=${LEASE_MS}`
       const { status, body } = await this.#environment.post(path, undefined, 1)
       if (status !== 200) continue
       const attempt = new RemoteAttempt(this, this.#environment, JSON.parse(body))

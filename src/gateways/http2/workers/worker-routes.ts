@@ -2,10 +2,9 @@
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import { type Hello, MAX_MESSAGE_BYTES } from '../../../../protocols/http2/channel.ts'
-import type { Headers } from '../../../../protocols/http2/events.ts'
 import type { PoolSpec } from '../../../../protocols/http2/jobs.ts'
 import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
-import { checkHelloWithoutLevel, checkLevelOfPull } from '../../../../protocols/http2/worker-level.ts'
+import { checkLevelOfPull } from '../../../../protocols/http2/worker-level.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { sleep } from '../../../base/deadline.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
@@ -73,7 +72,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
 
   pull(exchange: HttpExchange, caller: string, agent: string): void {
     this.checkHost(caller, agent)
-    checkLevelOfPull(exchange.path, exchange.headers)
+    checkLevelOfPull(exchange.path)
     const query = parseQuery(exchange.path, PARAMETERS.jobs)
     const { lease = DEFAULT_LEASE_MS, maxDuration, idempotent, type = [], stream = [] } = query
     const commands = query.commands || undefined
@@ -88,18 +87,17 @@ export class WorkerRoutes implements AssignmentRouterHost {
     if (!(exchange instanceof UpgradeExchange)) return refuse(exchange, usageProblem(426, NO_UPGRADE))
     this.assertStaying()
     await exchange.accept(MAX_MESSAGE_BYTES, (opened) => {
-      const socket = this.serveChannel(opened, caller, agent, exchange.headers)
+      const socket = this.serveChannel(opened, caller, agent)
       const expiry = exchange.scheduleExpiry?.(() => socket.close())
       exchange.onClosed = () => expiry?.cancel()
     })
   }
 
-  serveChannel(opened: MessageSocket, caller: string, agent: string, headers: Headers = {}): WorkerSocket {
+  serveChannel(opened: MessageSocket, caller: string, agent: string): WorkerSocket {
     const socket: WorkerSocket = new WorkerSocket(opened, {
       clock: this.#components.clock,
       limit: this.#components.decoding,
       checkHost: () => this.checkHost(caller, agent),
-      checkWithoutLevel: (hello) => checkHelloWithoutLevel(hello, headers),
       poolOf: (hello) => this.#poolOfChannel(caller, agent, hello, socket),
       knownPoolOf: (hello) => this.#pools.get(keyOf(caller, specOfChannel(agent, hello), hello)),
       silenceOfLeader: () => this.#router.silenceOfLeader(agent),

@@ -42,8 +42,6 @@ export interface MessageSocket extends ItemSink {
 export interface WorkerSocketHost {
   readonly clock: Clock
   readonly limit: DecodeLimit
-  /** Throws `ERR_INCOMPATIBLE` if a worker that has sent no level needs one. */
-  checkWithoutLevel(hello: Hello): void
   /** The pool of this worker alone. Throws unless the caller may host the agent here. */
   poolOf(hello: Hello, socket: WorkerSocket): WorkerPool
   /** The pool that an earlier connection of this worker has left here. */
@@ -178,7 +176,7 @@ export class WorkerSocket implements CarriedAttemptsHost {
 
   /** A worker that reconnects while it drains says so in its first message, and must not be announced again. */
   #greet(hello: Hello): void {
-    if (!this.#hasLevel) this.#host.checkWithoutLevel(hello)
+    if (!this.#hasLevel) checkWorkerLevel({ level: 0 })
     this.#hello = hello
     this.#timer.cancel()
     this.#timer = this.#host.clock.after(pingIntervalOf(hello.lease), this.#tick)
