@@ -4,7 +4,7 @@ import { MeshError } from './errors.ts'
 
 /** Raised once in each release that changes the wire. Releases before 0.6.0 announce none, which counts as level 0. */
 export const PROTOCOL_LEVEL = 1
-/** The package's version. It appears in error messages, and decides nothing. */
+/** The package's version. It is only shown, and decides nothing. */
 export const RELEASE = '0.6.0'
 
 /** Uses a raw libp2p stream, because links depend on the level. */

@@ -59,8 +59,6 @@ export function framesOf(contact: f.Field<string>, self: string) {
 }
 
 export type HyParViewMessage = f.Tagged<'kind', ReturnType<typeof framesOf>>
-export type Join = Extract<HyParViewMessage, { kind: 'join' }>
-export type ForwardJoin = Extract<HyParViewMessage, { kind: 'forward-join' }>
 export type NeighbourRequest = Extract<HyParViewMessage, { kind: 'neighbour' }>
 export type NeighbourReply = Extract<HyParViewMessage, { kind: 'neighbour-reply' }>
 export type Disconnect = Extract<HyParViewMessage, { kind: 'disconnect' }>

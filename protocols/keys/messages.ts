@@ -89,7 +89,3 @@ export const FRAMES = {
 
 export type KeysMessage = f.Tagged<'kind', typeof FRAMES>
 export type Ask = Extract<KeysMessage, { kind: 'ask' }>
-export type Answer = Extract<KeysMessage, { kind: 'certificate' }>
-export type Compare = Extract<KeysMessage, { kind: 'compare' }>
-export type Compared = Extract<KeysMessage, { kind: 'compared' }>
-export type Revocations = Extract<KeysMessage, { kind: 'revocations' }>

@@ -114,11 +114,5 @@ export const FRAMES = {
 
 export type OverlayMessage = f.Tagged<'kind', typeof FRAMES>
 export type Digest = Extract<OverlayMessage, { kind: 'digest' }>
-export type Summary = Extract<OverlayMessage, { kind: 'summary' }>
-export type Heartbeat = Extract<OverlayMessage, { kind: 'heartbeat' }>
 export type Delta = Extract<OverlayMessage, { kind: 'delta' }>
 export type Ack = Extract<OverlayMessage, { kind: 'ack' }>
-export type Ping = Extract<OverlayMessage, { kind: 'ping' }>
-export type Pong = Extract<OverlayMessage, { kind: 'pong' }>
-export type PingRequest = Extract<OverlayMessage, { kind: 'pingRequest' }>
-export type PingResponse = Extract<OverlayMessage, { kind: 'pingResponse' }>

@@ -42,7 +42,7 @@ export function encodeVerdict(reason: AdmissionReason | undefined): Uint8Array {
   return Uint8Array.of(reason === undefined ? 0 : REASONS.indexOf(reason) + 1)
 }
 
-/** A code from a later version counts as `'invalid'`. */
+/** An unknown code counts as `'invalid'`. */
 export function decodeVerdict(bytes: Uint8Array): AdmissionReason | undefined {
   if (bytes.length !== 1) throw malformed('admission verdict', 'one byte')
   return bytes[0] === 0 ? undefined : (REASONS[bytes[0]! - 1] ?? 'invalid')

@@ -28,7 +28,7 @@ export const MAX_HANDSHAKE = 8_192
 /** Bytes of an agent's name. */
 export const MAX_NAME_BYTES = 4_096
 /** Maximum content bytes per record. A link writes at most 131,026 at once. */
-export const MAX_CONTENT = 262_144
+const MAX_CONTENT = 262_144
 /** Maximum signed messages per record: one link batch. */
 export const MAX_MESSAGES = 1_024
 /** Bytes of a signature: Ed25519 has 64, ECDSA P-256 up to 72. */

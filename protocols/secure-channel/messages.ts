@@ -11,6 +11,7 @@ const IDENTITY = {
   certificate: f.bytes(MAX_HANDSHAKE)
 }
 
+/** The initiator's first message in the secure channel handshake. */
 export const OFFER = f.struct({
   /** The target agent. */
   agent: f.text(MAX_NAME_BYTES),
@@ -18,9 +19,6 @@ export const OFFER = f.struct({
   protection: f.integer(1, ALL),
   ...IDENTITY
 })
-
-/** The initiator's first message in the secure channel handshake. */
-export type Offer = Readonly<f.Infer<typeof OFFER>>
 
 export const ANSWER = f.struct({
   ...IDENTITY,

@@ -1,5 +1,5 @@
-import { createRequire } from 'node:module'
 import { Command } from 'commander'
+import { RELEASE } from '../../protocols/level.ts'
 import type { Cli, Register } from './cli.ts'
 import { completion } from './commands/completion.ts'
 import { consensus } from './commands/consensus.ts'
@@ -69,10 +69,9 @@ const COMMANDS: readonly Register[] = [
 
 /** Builds the `phoenix` command-line program. Usage errors are thrown and never exit the process. */
 export function createProgram(cli: Cli): Command {
-  const { version } = createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }
   const program = new Command('phoenix')
     .description('Run and inspect phoenix-mesh nodes')
-    .version(version)
+    .version(RELEASE)
     .exitOverride()
     .showSuggestionAfterError()
     .configureOutput({

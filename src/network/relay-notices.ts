@@ -83,7 +83,7 @@ export class RelayNotices {
       try {
         this.#received(channel.peer, decodeNotice(bytes))
       } catch {
-        // A later release may have further limits.
+        // A malformed notice only loses an explanation.
       }
     }
   }

@@ -198,7 +198,7 @@ export function struct<Fields extends Table>(table: Fields): Field<Shape<Fields>
   }
 }
 
-/** An object that is written as a map. Unknown members are dropped, so that later versions can add some. */
+/** An object that is written as a map. Unknown members are dropped. */
 export function map<Fields extends Table>(table: Fields): Field<MapShape<Fields>> {
   const [names, fields] = [Object.keys(table), Object.values(table)]
   return {

@@ -8,7 +8,7 @@ import { attributesOf, validateMessage } from './validate.ts'
 /** The type of an ordinary message between agents. */
 export const DEFAULT_TYPE = 'phoenix.agent.message.send'
 /** The source of a message created outside an agent. Source and id together remain unique, as CloudEvents requires. */
-export const DEFAULT_SOURCE = 'urn:phoenix:anonymous'
+const DEFAULT_SOURCE = 'urn:phoenix:anonymous'
 
 /** The attributes of a new message. Omitted ones get defaults. */
 export type MessageAttributes = Partial<Omit<Message, 'data' | 'specversion' | 'guarantee'>> & {

@@ -1,12 +1,10 @@
 /** How a hosted MCP server appears on the mesh. The hosting and serving sides may run on different nodes. */
 
-import { createRequire } from 'node:module'
 import * as v from 'valibot'
+import { RELEASE } from '../../../protocols/level.ts'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 
-const { version } = createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }
-
-export const IMPLEMENTATION = { name: 'phoenix-mesh', version }
+export const IMPLEMENTATION = { name: 'phoenix-mesh', version: RELEASE }
 
 /** The MCP methods that become request types of the same name, with the capability that each needs. */
 export const FORWARDED_METHODS = {

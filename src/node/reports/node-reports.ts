@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module'
+import { RELEASE } from '../../../protocols/level.ts'
 import { MAX_INTERVAL_MS, MIN_INTERVAL_MS } from '../../../protocols/monitoring/constants.ts'
 import type { GroupReport, HealthReport, LinkReport, MetricReport } from '../../../protocols/monitoring/messages.ts'
 import type { ActiveHandlers } from '../../agent/handlers/active-handlers.ts'
@@ -106,7 +106,7 @@ export class NodeReports implements ReportSource {
       name,
       region: config.region,
       zone: config.zone,
-      version: (version ??= readVersion()),
+      version: RELEASE,
       status: phase === 'ready' && shedder.level > 0 ? 'overloaded' : phase,
       uptime: Math.round(clock.monotonic() - this.#startedAt),
       interval: Math.min(MAX_INTERVAL_MS, Math.round(interval)),
@@ -150,17 +150,6 @@ export class NodeReports implements ReportSource {
         queued: sum(own, (link) => link.queued)
       }
     })
-  }
-}
-
-let version: string | undefined
-
-/** An application that bundles this package has no package.json to read, and being watched must not crash it. */
-function readVersion(): string {
-  try {
-    return (createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }).version
-  } catch {
-    return 'unknown'
   }
 }
 
