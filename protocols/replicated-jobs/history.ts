@@ -54,9 +54,9 @@ export interface JobAttempt {
 /** The error of an attempt as its worker reports it. */
 export type Trace = AttemptError & Pick<JobAttempt, 'step'>
 
-export const MAX_HISTORY_ATTEMPTS = 10
-export const MAX_HISTORY_BYTES = 20_480
-export const MAX_TRACE_BYTES = 4_096
+const MAX_HISTORY_ATTEMPTS = 10
+const MAX_HISTORY_BYTES = 20_480
+const MAX_TRACE_BYTES = 4_096
 const MAX_CAUSES = 4
 const READABLE_ATTEMPT = f.lenient(f.map({ attempt: f.count, endedAt: f.count }))
 

@@ -39,7 +39,6 @@ import { STEP_PARTS } from './step-parts.ts'
 export type {
   Amounts,
   Estimate,
-  Guess,
   HoldSelector,
   Limit,
   ReportedUsage,

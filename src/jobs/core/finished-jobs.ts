@@ -5,7 +5,7 @@ import type { Progress } from './progress.ts'
 import { NONE, RowList, type Rows, Status } from './rows.ts'
 
 /** With the largest backlog, this keeps a snapshot below Raft's limit. */
-export const MAX_FINISHED = 2_000_000
+const MAX_FINISHED = 2_000_000
 /**
  * Progress is evicted first and ids last, but each only beyond this share of its group's bytes. Otherwise a job that has
  * just finished would lose its last parts to old results, or its result to old ids.
