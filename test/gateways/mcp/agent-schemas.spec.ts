@@ -111,7 +111,7 @@ describe("an agent's schemas and files over MCP", () => {
     )
     const [legacy, modern] = [await legacyClient(scope, urlOf(node)), await modernClient(scope, node)]
     const types = { a_report: 'text image', a_image: 'image', a_link: 'text resource_link', a_parts: 'image text' }
-    const args = { input: { name: 'Ada' } }
+    const args = { name: 'Ada' }
     for (const [name, expected] of Object.entries(types)) {
       const plain = await legacy.client.callTool({ name, arguments: args })
       const { _meta, ...result } = await legacy.result(await legacy.start(name, args))
@@ -124,7 +124,7 @@ describe("an agent's schemas and files over MCP", () => {
     }
   })
 
-  it('take named objects and unions as arguments, also inside "input"', async () => {
+  it('take named objects and unions as arguments', async () => {
     const echo = ({ data }: Message): unknown => data
     const requests = {
       named: { input: User },
@@ -139,8 +139,7 @@ describe("an agent's schemas and files over MCP", () => {
       [['input'], []]
     ])
     for (const name of ['a_named', 'a_union'])
-      for (const args of [{ name: 'Ada' }, { input: { name: 'Ada' } }])
-        assert.deepEqual((await client.callTool({ name, arguments: args })).structuredContent, { name: 'Ada' })
+      assert.deepEqual((await client.callTool({ name, arguments: { name: 'Ada' } })).structuredContent, { name: 'Ada' })
   })
 
   it('become whole components in OpenAPI', async () => {

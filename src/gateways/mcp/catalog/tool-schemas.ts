@@ -14,15 +14,12 @@ import {
   withoutId
 } from '../../../contracts/json-schema/traverse.ts'
 import type { JsonSchema, OperationDescription } from '../../../contracts/types.ts'
-import { isJsonObject } from '../../json-values.ts'
 import { TOOL_METADATA } from '../conventions.ts'
 
 /** How a tool's arguments hold the data of a message. */
 export interface ArgumentForm {
   /** MCP arguments are always an object, so other data is passed in the argument `input`. */
   readonly wrapsInput: boolean
-  /** A client may take a named object or a union of objects for other data, so a lone `input` is understood too. */
-  readonly acceptsWrapped?: boolean
 }
 
 /** Nested unions beyond this many schemas are left in the argument `input`. It bounds the work for a recursive one. */
@@ -34,18 +31,15 @@ export function inputOf({ input, metadata }: OperationDescription): ArgumentForm
   const { [OPTIONAL]: optional, ...schema } = withoutId(input)
   if (isObject(schema)) return { schema, wrapsInput: false }
   const flat = asObject(dereferenced(schema), schema, { left: MAX_BRANCHES })
-  if (flat !== undefined && !mayHaveObjectAsInput(flat, schema)) {
-    return { schema: withoutUnusedDefinitions(flat), wrapsInput: false, acceptsWrapped: true }
-  }
+  if (flat !== undefined) return { schema: withoutUnusedDefinitions(flat), wrapsInput: false }
   const required = optional === true || admitsAll(schema) ? [] : ['input']
   const wrapped = nested(schema, '#/properties/input', (input) => ({ type: 'object', properties: { input }, required }))
   return { schema: wrapped, wrapsInput: true }
 }
 
 /** The data of the message for a call's arguments, still in JSON. */
-export function dataOf({ wrapsInput, acceptsWrapped }: ArgumentForm, args: Record<string, unknown>): unknown {
-  const isWrapped = wrapsInput || (acceptsWrapped && isJsonObject(args.input) && Object.keys(args).length === 1)
-  return isWrapped ? args.input : args
+export function dataOf({ wrapsInput }: ArgumentForm, args: Record<string, unknown>): unknown {
+  return wrapsInput ? args.input : args
 }
 
 export function outputOf({ output, kind, metadata }: OperationDescription): JsonSchema | undefined {
@@ -109,14 +103,6 @@ function asObject(schema: JsonSchema, root: JsonSchema, budget: { left: number }
 function unionOf(schemas: readonly unknown[]): unknown {
   const distinct = schemas.filter((schema, i) => schemas.findIndex((other) => isDeepStrictEqual(other, schema)) === i)
   return distinct.length === 1 ? distinct[0] : { anyOf: distinct }
-}
-
-/** Whether `{ input: { … } }` could be the data itself, which could then not be told from the wrapped form. */
-function mayHaveObjectAsInput({ properties, additionalProperties = {} }: JsonSchema, root: JsonSchema): boolean {
-  const member = isSchema(properties) ? properties.input : additionalProperties
-  if (!isSchema(member)) return member === true
-  const { type = 'object' } = dereferenced(member, root)
-  return [type].flat().includes('object')
 }
 
 /** Puts a schema at `pointer` inside another. Its definitions stay at the root, where model APIs look for them. */
