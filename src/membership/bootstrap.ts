@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { splitList } from '../base/comma-list.ts'
 import { expandHostPort } from '../network/dialing/host-port.ts'
-import { readTextFile } from '../system/text-file.ts'
+import { readFailure, readTextFile } from '../system/text-file.ts'
 
 /** Supplies the bootstrap addresses. Called for each join attempt. */
 export type BootstrapSource = () => Promise<readonly string[]>
@@ -20,7 +20,10 @@ const MAX_FILE_BYTES = 1 << 20
 export function bootstrapFile(path: string): BootstrapSource {
   return async () => {
     const text = await readTextFile(path).catch((cause: unknown) => {
-      throw new MeshError('ERR_BOOTSTRAP', `The bootstrap file ${path} cannot be read`, { cause, details: { path } })
+      throw new MeshError('ERR_BOOTSTRAP', `The bootstrap file ${path} cannot be read (${readFailure(cause)})`, {
+        cause,
+        details: { path }
+      })
     })
     if (text.length > MAX_FILE_BYTES)
       throw new MeshError('ERR_BOOTSTRAP', `The bootstrap file ${path} is too large; the limit is 1 MiB`)

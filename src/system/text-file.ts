@@ -1,12 +1,16 @@
 /** Reads text files that users edit. */
 
 import { readFile } from 'node:fs/promises'
+import { MeshError } from '../../protocols/errors.ts'
 import { decodeText } from '../../protocols/text.ts'
 
 /** Rejects as `readFile` does, or with `ERR_MALFORMED` if the file is not text. */
 export async function readTextFile(path: string): Promise<string> {
-  // A lone CR ends a line too. Otherwise a leading comment would swallow the whole file.
-  return decodeText(await readFile(path), path).replace(/\r(?!\n)/g, '\n')
+  const text = decodeText(await readFile(path), path)
+  // UTF-16 without a mark is often valid UTF-8, and would become another secret or name.
+  if (text.includes('\0')) throw new MeshError('ERR_MALFORMED', `${path} has zero bytes. Save it as UTF-8.`)
+  // A lone CR ends a line too, or a leading comment would swallow the file. Concatenated files have a mark on each part.
+  return text.replace(/\r(?!\n)/g, '\n').replace(/^\uFEFF+/gm, '')
 }
 
 /** Why `readTextFile` failed, for the end of an error message. */

@@ -7,6 +7,7 @@ import { parseDuration, parseSize } from '../../src/base/units.ts'
 import { Output, table } from '../../src/cli/output.ts'
 import { readSettings } from '../../src/cli/settings/settings.ts'
 import { createNode, type Node } from '../../src/index.ts'
+import { bootstrapFile } from '../../src/membership/bootstrap.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { node as schema } from '../../src/node/config/schema.ts'
 import { settingsIn } from '../../src/node/config/shape.ts'
@@ -67,6 +68,13 @@ describe('input as people write it', () => {
     await assert.rejects(readSettings({ config: latin1 }, {}), refusal)
     for (const option of ['authority', 'privateNetwork'])
       await assert.rejects(createNode({ [option]: latin1 }), refusal)
+  })
+
+  it('refuses UTF-16 without a byte order mark, and reads files that were joined with their marks', async () => {
+    const unmarked = await file('unmarked.txt', Buffer.from('/ip4/127.0.0.1/tcp/1\n', 'utf16le'))
+    await assert.rejects(bootstrapFile(unmarked)(), /unmarked\.txt has zero bytes\. Save it as UTF-8/)
+    const { config } = await readSettings({ config: await file('joined.yaml', '\ufeffname: a\n\ufeffzone: b\n') }, {})
+    assert.partialDeepStrictEqual(config, { name: 'a', zone: 'b' })
   })
 
   it('reads dotted keys, numbers meant as text and a folder under ~', async () => {

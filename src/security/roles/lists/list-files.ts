@@ -44,8 +44,9 @@ export class ListFiles {
   }
 }
 
-/** Many authorities write DER. */
+/** Many authorities write DER. A PEM block is ASCII, and applies whatever the encoding of the text around it. */
 async function read(file: string): Promise<Uint8Array[]> {
-  const lists = listsIn(await readTextFile(file).catch(() => ''))
-  return lists.length > 0 ? lists.map(derOf) : [await readFile(file)]
+  const bytes = await readFile(file)
+  const lists = listsIn(await readTextFile(file).catch(() => bytes.toString('latin1')))
+  return lists.length > 0 ? lists.map(derOf) : [bytes]
 }
