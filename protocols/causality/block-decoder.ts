@@ -95,7 +95,7 @@ export class BlockDecoder implements IncomingStamp {
 export function decodeStamp(block: Uint8Array): { kind: DestinationKind; stamp: IncomingStamp } {
   const cursor = new Cursor().open(block)
   const kind = cursor.varint()
-  if (kind > DestinationKind.wideBoth) throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
+  if (kind > DestinationKind.broadcastBoth) throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
   const stamp = new BlockDecoder()
   stamp.read(cursor)
   return { kind: kind as DestinationKind, stamp }

@@ -16,13 +16,7 @@ export const DestinationKind = {
   /** `topic` and `reliable` together. */
   both: 4,
   /** `broadcast` and `reliable` together. */
-  broadcastBoth: 5,
-  /** @deprecated Use `reliable`. */
-  assured: 2,
-  /** @deprecated Use `broadcast`. */
-  wide: 3,
-  /** @deprecated Use `broadcastBoth`. */
-  wideBoth: 5
+  broadcastBoth: 5
 } as const
 export type DestinationKind = (typeof DestinationKind)[keyof typeof DestinationKind]
 
@@ -30,11 +24,7 @@ export type DestinationKind = (typeof DestinationKind)[keyof typeof DestinationK
 export const DeliveryPath = {
   link: 0,
   reliable: 1,
-  broadcast: 2,
-  /** @deprecated Use `reliable`. */
-  assured: 1,
-  /** @deprecated Use `broadcast`. */
-  wide: 2
+  broadcast: 2
 } as const
 export type DeliveryPath = (typeof DeliveryPath)[keyof typeof DeliveryPath]
 

@@ -10,7 +10,8 @@ const { commands: COMMANDS, level: LEVEL, release: RELEASE } = PARAMETERS.jobs
 
 /** Throws `ERR_INCOMPATIBLE`. */
 export function checkWorkerLevel(version: Version): void {
-  if (version.level !== PROTOCOL_LEVEL) throw incompatible('The worker', version, 'this gateway')
+  if (version.level === PROTOCOL_LEVEL) return
+  throw incompatible(version.level === 0 ? 'The worker sent no "level", so it' : 'The worker', version, 'this gateway')
 }
 
 /** Throws `ERR_INCOMPATIBLE`. It ignores the other parameters, because those of another level may be unknown here. */

@@ -1,7 +1,6 @@
 /** Encodes and decodes the commands in the log of the topics group. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
-import { malformed } from '../paged-groups/fields.ts'
 import { COMMAND_VERSION } from './constants.ts'
 import { COMMAND, type Command } from './messages.ts'
 
@@ -15,14 +14,9 @@ export function encodeCommand(command: Command, size = 256): Uint8Array {
 /** A batch is a view of `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const input = new ByteReader(bytes)
-  const version = input.number(COMMAND_VERSION, 1)
+  // Stored commands of version 1 have the same layout.
+  input.number(COMMAND_VERSION, 1)
   const command = COMMAND.read(input)
-  if (version < versionOf(command)) throw malformed(`sections of version ${version}`)
   input.end()
   return command
-}
-
-/** The lowest version that has all of the command's sections. Releases up to 0.5.0 wrote that version. */
-function versionOf({ sections }: Command): number {
-  return sections.some(({ kind }) => kind === 'evict' || kind === 'forget') ? COMMAND_VERSION : 1
 }

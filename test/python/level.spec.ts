@@ -41,7 +41,13 @@ print(level.PROTOCOL_LEVEL, phoenix_mesh.__version__, level.gateway_without_leve
     const root = releaseRoot(COMMITS['0.5.0'])
     await using site = await Site.start()
     const { url } = await site.gateway()
-    await assertRefused(site, url, incompatible('The worker', { level: 0 }, 'this gateway').message, {}, root)
+    await assertRefused(
+      site,
+      url,
+      incompatible('The worker sent no "level", so it', { level: 0 }, 'this gateway').message,
+      {},
+      root
+    )
     const next = { level: PROTOCOL_LEVEL + 1, release: RELEASE }
     const message = incompatible('The worker', next, 'this gateway').message
     await assertRefused(site, url, message, { LEVEL: String(next.level) })

@@ -214,6 +214,7 @@ export class Assignment {
       tenant,
       subscription,
       event,
+      // The manual tells workers to test this member.
       stepErrors: true
     })
   }
