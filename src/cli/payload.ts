@@ -5,6 +5,7 @@ import type { Readable } from 'node:stream'
 import { type Command, Option } from 'commander'
 import { estimateSize } from '../../protocols/envelope/decoded-size/check.ts'
 import { parseText } from '../../protocols/envelope/json/json.ts'
+import { Kind, survey } from '../../protocols/envelope/values/kinds.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { decodeText } from '../../protocols/text.ts'
 import { heapMiBFor, maxDecodedBytes } from '../base/decode-budget.ts'
@@ -28,7 +29,7 @@ export type Payload = (session: Pick<Session, 'call'>) => Promise<unknown>
 /** Adds the optional argument that `payload` reads, and its flags. */
 export function withPayload(command: Command, name = 'data'): Command {
   return command
-    .argument(`[${name}]`, 'JSON, or one word as a string; @file reads a file, - reads standard input')
+    .argument(`[${name}]`, 'JSON, or a name such as order-7; @file reads a file, - reads standard input')
     .addOption(new Option('--text', `the ${name} is a string, not JSON`).conflicts('bytes'))
     .option('--bytes', `the ${name} is bytes, not JSON`)
 }
@@ -43,6 +44,9 @@ export async function payload(argument: string | undefined, stdin: Readable, fla
       throw new MeshError('ERR_USAGE', 'The data is missing. To read standard input, pass -.')
     return async () => null
   }
+  // Node.js has decoded the arguments as UTF-8, and replaced any other bytes.
+  if (flags.bytes && argument !== '-' && !argument.startsWith('@'))
+    throw new MeshError('ERR_USAGE', '--bytes needs @file, or - for standard input.')
   const { source, bytes } = await contentOf(argument, stdin)
   if (flags.bytes) return async () => bytes
   const text = textOf(bytes, source)
@@ -74,16 +78,19 @@ function textOf(bytes: Uint8Array, source: string): string {
 }
 
 function jsonOf(text: string, source: string): unknown {
-  try {
-    return parseText(text, 'always')
-  } catch (cause) {
-    const { message, details } = cause as MeshError
-    const advice = 'Correct the JSON, or add --text to send a string.'
-    throw new MeshError('ERR_USAGE', `${source}: ${message.replace(/\.$/, '')}. ${advice}`, {
-      cause,
-      details: { ...details, source }
-    })
+  const refusal = (problem: string, cause?: MeshError): MeshError => {
+    const message = `${source}: ${problem.replace(/\.$/, '')}. Correct the JSON, or add --text to send a string.`
+    return new MeshError('ERR_USAGE', message, { cause, details: { ...cause?.details, source } })
   }
+  if (text.trim() === '') throw refusal('the text is empty')
+  let data: unknown
+  try {
+    data = parseText(text, 'always')
+  } catch (cause) {
+    throw refusal((cause as MeshError).message, cause as MeshError)
+  }
+  if ((survey(data) & Kind.notFinite) !== 0) throw refusal('a number is too large for 64-bit floating point')
+  return data
 }
 
 function checkSize(json: Uint8Array, nodeLimit: number): void {

@@ -8,7 +8,11 @@ import { decodeText } from '../../protocols/text.ts'
 export async function readTextFile(path: string): Promise<string> {
   const text = decodeText(await readFile(path), path)
   // UTF-16 without a mark is often valid UTF-8, and would become another secret or name.
-  if (text.includes('\0')) throw new MeshError('ERR_MALFORMED', `${path} has zero bytes. Save it as UTF-8.`)
+  if (text.includes('\0'))
+    throw new MeshError(
+      'ERR_MALFORMED',
+      `${path} contains NUL bytes, as UTF-16 without a byte order mark does. Save it as UTF-8.`
+    )
   // A lone CR ends a line too, or a leading comment would swallow the file. Concatenated files have a mark on each part.
   return text.replace(/\r(?!\n)/g, '\n').replace(/^\uFEFF+/gm, '')
 }

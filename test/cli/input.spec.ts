@@ -72,7 +72,7 @@ describe('input as people write it', () => {
 
   it('refuses UTF-16 without a byte order mark, and reads files that were joined with their marks', async () => {
     const unmarked = await file('unmarked.txt', Buffer.from('/ip4/127.0.0.1/tcp/1\n', 'utf16le'))
-    await assert.rejects(bootstrapFile(unmarked)(), /unmarked\.txt has zero bytes\. Save it as UTF-8/)
+    await assert.rejects(bootstrapFile(unmarked)(), /unmarked\.txt contains NUL bytes.* Save it as UTF-8/)
     const { config } = await readSettings({ config: await file('joined.yaml', '\ufeffname: a\n\ufeffzone: b\n') }, {})
     assert.partialDeepStrictEqual(config, { name: 'a', zone: 'b' })
   })

@@ -23,20 +23,14 @@ describe('CLI payloads', () => {
 
   it('are refused with the position and the remedy if they are not JSON', async () => {
     const refusal = { code: 'ERR_USAGE', message: /not valid JSON at line \d+, column \d+.*add --text/ }
-    const broken = [
-      '// job\n{"a":1}',
-      '```json\n{"a":1}\n```',
-      '{from:SEA}',
-      `'{"a":1}'`,
-      '{"a":1}\n{"a":2}',
-      '007',
-      ''
-    ]
+    const broken = ['// job\n{"a":1}', '```json\n{"a":1}\n```', '{from:SEA}', `'{"a":1}'`, '{"a":1}\n{"a":2}', '007']
     for (const text of [...broken, 'the disk is full', 'job.json']) {
       await assert.rejects(read(text), refusal)
       await assert.rejects(piped(text), refusal)
     }
     await assert.rejects(piped('ping'), refusal)
+    await assert.rejects(piped('\n'), { code: 'ERR_USAGE', message: /is empty/ })
+    for (const text of ['12e45678', '{"a":[-1e999]}']) await assert.rejects(read(text), /number is too large/)
   })
 
   it('are a string with --text and bytes with --bytes, whatever they look like', async () => {
@@ -46,6 +40,7 @@ describe('CLI payloads', () => {
       assert.deepEqual(await piped(text, { bytes: true }), Buffer.from(text))
     }
     await assert.rejects(read(undefined, { text: true }), { code: 'ERR_USAGE', message: /pass -/ })
+    await assert.rejects(read('caf\ufffd', { bytes: true }), { code: 'ERR_USAGE', message: /@file/ })
   })
 
   it('are decoded as their byte order mark says, and otherwise as UTF-8', async () => {
