@@ -44,6 +44,7 @@ export function createConsensus(options: Options, components: Components): Conse
   return new ConsensusGroups({
     ...components,
     self: host.peer,
+    levelRefusal: (peer) => host.levelRefusal?.(peer),
     settings: controlPlane,
     hasBootstrap: bootstrap.length > 0 || bootstrapFile !== undefined,
     mayVote: (peer) => authority.checkHost('vote', peer, CONTROL_PLANE) === undefined,

@@ -59,6 +59,8 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
   present: Admission['present'] = () => encodeBundle({ chains: [], proofs: [] })
   onRefusedBy: Admission['onRefusedBy'] = () => {}
   prepare: Admission['prepare']
+  /** The error with which the level check has closed the peer's connection, if it has. */
+  levelRefusal: (peer: string) => MeshError | undefined = () => undefined
   issuer!: IssuerCalls
   readonly #gate: Pick<Gatekeeper, 'onRefused'>
   readonly #timeout: number
@@ -162,6 +164,7 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
     const reason = [refusal, own].filter((text) => text !== undefined).join('; and ')
     if (reason === '') return
     throw new MeshError('ERR_PEER_UNREACHABLE', `Peer ${peer} cannot be reached: ${reason}`, {
+      cause: error,
       details: { peer, reason }
     })
   }
@@ -208,6 +211,8 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
         else await frames!.read({ signal: closing })
       }
     } catch (cause) {
+      const otherLevel = this.levelRefusal(peer)
+      if (otherLevel !== undefined) return otherLevel
       if (refusal === undefined) {
         const error = new MeshError('ERR_PROTOCOL', `the peer did not show a certificate (${textOf(cause)})`, { cause })
         // A peer that hangs up, for example because it has refused this node, is not being refused.

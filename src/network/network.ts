@@ -165,7 +165,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   libp2p.services.rejoining.attach(libp2p)
   admission.attach(libp2p)
   host.refusalBy = (peer) => admission.refusalBy(peer)
-  host.levelRefusal = (peer) => levelCheck.refusalOf(peer)
+  host.levelRefusal = admission.levelRefusal = (peer) => levelCheck.refusalOf(peer)
   host.forbids = (peer, ip) => !gate.permitsAddress(ip, peer) || admission.forbids(peer)
   discovery.attach(libp2p, (peer) => host.isMember(peer))
   libp2p.services.pruner.isMember = (peer) => host.isMember(peer)

@@ -78,7 +78,7 @@ describe("the voters' disks", () => {
       const nodes = voters.map((peer, i) => {
         return { peer, id: '', voters, term: 1, member: true, disk: { free: free[i]!, capacity: MIB, limit: 0 } }
       })
-      return diagnose({ id: '', voters, nodes }).message
+      return diagnose({ id: '', voters, nodes, levelRefusal: () => undefined }).message
     }
     assert.match(messageFor(0, 0, MIB), /disks are full: 0 KiB free on a, 0 KiB free on b\. Free space/)
     assert.match(messageFor(0, MIB, MIB), /election/)

@@ -152,6 +152,28 @@ needs('git', 'tar').describe('a node of 0.5.0 [slow]', () => {
     await host.ready()
   })
 
+  it('is named as the reason why an upgraded voter has no quorum', async () => {
+    await using folder = await temporaryFolder()
+    const voter = (name: string) => ({ listen, dataDir: join(folder.path, name), controlPlane: { expect: 3 } })
+    await using first = await oldNode(voter('first'))
+    const bootstrap = [String(first.multiaddrs[0])]
+    await using _second = await oldNode({ ...voter('second'), bootstrap })
+    await using _third = await oldNode({ ...voter('third'), bootstrap })
+    await first.jobs.counts({ timeout: 60_000 })
+    await first.stop()
+    await using upgraded = await createNode({
+      ...voter('first'),
+      listen: [bootstrap[0].split('/p2p/')[0]],
+      logger: false
+    })
+    await record(upgraded.events()).first(({ kind }) => kind === 'refused')
+    await assert.rejects(upgraded.jobs.counts({ timeout: 500 }), ({ code, message }) => {
+      assert.equal(code, 'ERR_NO_QUORUM')
+      assert.doesNotMatch(message, /recover/)
+      return namesBoth(message, OLD)
+    })
+  })
+
   it('makes each command fail with the upgrade step', async () => {
     await using folder = await temporaryFolder()
     const dataDir = join(folder.path, 'old')

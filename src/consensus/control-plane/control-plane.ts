@@ -48,6 +48,7 @@ export interface ControlPlaneComponents extends Omit<DistantNodesComponents, 'an
   store(): Store
   /** Whether the access rules let a peer vote in the control plane. This node always passes. */
   mayVote(peer: string): boolean
+  readonly levelRefusal: Situation['levelRefusal']
   /** Whether this node's own rules let it found the control plane or stand by. */
   mayStandBy(): boolean
   /** Opens the group, and calls `opened` unless it fails. */
@@ -114,7 +115,7 @@ export class ControlPlane {
     const client = this.#group?.parts.client
     const voters =
       client !== undefined && (client.isMember || announced.length === 0) ? client.members.voters : announced
-    return { id, voters, nodes: this.#announcements.all() }
+    return { id, voters, nodes: this.#announcements.all(), levelRefusal: this.#components.levelRefusal }
   }
 
   addCompanion(companion: Companion): CompanionLocator {

@@ -16,6 +16,8 @@ export interface Situation {
   readonly voters: readonly string[]
   /** All visible announcements, including this node's. */
   readonly nodes: readonly AnnouncedNode[]
+  /** The error with which this node has refused a peer of another protocol level, if it has. */
+  levelRefusal(peer: string): MeshError | undefined
   /** The companion group that is needed, if any. */
   readonly companion?: string | undefined
 }
@@ -111,7 +113,7 @@ function unfitVoters({ id, voters, nodes, companion }: Situation): Diagnosis | u
   return { reason: 'diskless', message: `${start} Without a dataDir: ${peers}. Give every voter a dataDir.` }
 }
 
-function noQuorum({ id, voters, nodes, companion }: Situation): Diagnosis {
+function noQuorum({ id, voters, nodes, companion, levelRefusal }: Situation): Diagnosis {
   const absent = voters.filter((peer) => !nodes.some((node) => node.peer === peer && node.id === id))
   const running = voters.length - absent.length
   const group = companion === undefined ? 'the control plane' : `"${companion}"`
@@ -123,10 +125,13 @@ function noQuorum({ id, voters, nodes, companion }: Situation): Diagnosis {
     running - full.length > voters.length / 2
       ? 'An election may be in progress, or the timeout may be too short for a round trip. Try again. If this lasts, run "phoenix consensus" on the voters and read their logs.'
       : `Too many of their disks are full: ${list(free)}. Free space or enlarge the disks. The voters then resume by themselves.`
-  const advice =
-    running > voters.length / 2
-      ? cause
-      : 'Start a majority of the voters. If it is lost for good, run "phoenix consensus recover control-plane" on a survivor.'
+  // A voter of another level is running, so a recovery would split the group.
+  const refused = absent.find(levelRefusal)
+  const remedy =
+    refused === undefined
+      ? 'Start a majority of the voters. If it is lost for good, run "phoenix consensus recover control-plane" on a survivor.'
+      : `${refused} is refused: ${levelRefusal(refused)!.message}`
+  const advice = running > voters.length / 2 ? cause : remedy
   return {
     reason: 'no-quorum',
     message: `No leader of ${group} answered, and ${count} in the mesh.${missing} ${advice}`
