@@ -163,7 +163,7 @@ describe('a mesh with roles', () => {
       /certificate: .*readable file .*apo\.crt/
     )
     // A key without its PEM header is not a path, and must not be printed.
-    assert.match(await doctor('api.crt', 'MC4CAQAw/BQYDK2Vw'), /nor a readable file\n/)
+    assert.match(await doctor('api.crt', 'MC4CAQAw/BQYDK2Vw'), /nor a readable file \(ENOENT\)\n/)
   })
 
   it('admits a node without a role in transitional mode, and a command with one [slow]', async () => {

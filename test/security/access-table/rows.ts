@@ -234,7 +234,7 @@ export const ROWS: Record<string, Row> = {
     dashboard: NONE
   },
   'submit a job for a tenant': {
-    covers: ['jobs enqueue'],
+    covers: ['jobs submit'],
     allowed: OWNER,
     ...ONLY_API,
     api: ({ agent }, tenant) => agent.send('private.desk', 1, { ...REPLICATED, tenant }),
@@ -245,7 +245,7 @@ export const ROWS: Record<string, Row> = {
     (['skip', 'replace', 'restart'] as const).map((onKey): [string, Row] => [
       `meet a job with onKey "${onKey}"`,
       {
-        covers: ['jobs enqueue'],
+        covers: ['jobs submit'],
         allowed: OWNER,
         given: async ({ agent }, id) => void (await agent.send('shared.keyed', 1, { ...REPLICATED, id, key: id })),
         ...ONLY_API,
@@ -335,7 +335,7 @@ export const ROWS: Record<string, Row> = {
     dashboard: async (user, tenant) => has(await user.dashboard('jobCounts'), tenant)
   },
   "list a tenant's jobs": {
-    covers: ['jobs select'],
+    covers: ['jobs list'],
     allowed: OWNER_AND_ADMIN,
     given: async ({ agent }, id) => void (await agent.send('shared.absent', 1, { ...REPLICATED, tenant: id })),
     ...ONLY_API,
@@ -382,7 +382,7 @@ export const ROWS: Record<string, Row> = {
     dashboard: (user, id) => user.dashboard('retryJob', { agent: 'shared.absent', id })
   },
   'retry a job without its steps': {
-    covers: ['jobs restart'],
+    covers: ['jobs retry'],
     allowed: OWNER_AND_ADMIN,
     given: job('cancelled'),
     ...ONLY_API,
@@ -390,7 +390,7 @@ export const ROWS: Record<string, Row> = {
     dashboard: (user, id) => user.dashboard('retryJob', { agent: 'shared.absent', id, discardSteps: true })
   },
   'retry a job with another budget': {
-    covers: ['jobs extend'],
+    covers: ['jobs retry'],
     allowed: OWNER_AND_ADMIN,
     given: job('cancelled'),
     ...ONLY_API,
@@ -407,7 +407,7 @@ export const ROWS: Record<string, Row> = {
     dashboard: async (user, id) => (await user.dashboard('countJobs', { action: 'cancel', id })) === 1
   },
   'list the jobs that wait': {
-    covers: ['jobs select'],
+    covers: ['jobs list'],
     allowed: OWNER_AND_ADMIN,
     given: async ({ agent }, id, _, { voter }) => {
       await voter.agent(`shared.${id}`, { receive: (_, ctx) => ctx.waitFor(id) })
@@ -438,7 +438,7 @@ export const ROWS: Record<string, Row> = {
     dashboard: async (user, id) => has(await user.dashboard('schedules'), id)
   },
   "read a schedule's data": {
-    covers: ['jobs definitions'],
+    covers: ['jobs schedules'],
     allowed: OWNER_AND_ADMIN,
     given: schedule,
     ...ONLY_API,
