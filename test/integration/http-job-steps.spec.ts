@@ -151,7 +151,7 @@ describe('the steps of jobs over HTTP', function () {
     assert.deepEqual(await progressIn(1), ['ask: ask'])
   })
 
-  it('serve a worker written for 0.3.0, which never gets a stored error', async () => {
+  it('serve a worker that asks for no errors, and never give it a stored one', async () => {
     await submit()
     const current = await pull()
     await current.run('ask', BUSY)

@@ -67,7 +67,7 @@ describe('transient failures over HTTP', function () {
 
   for (const [name, failure, stored] of [
     ['transient: false', { code: 'ECONNRESET', transient: false }, { status: 503 }],
-    ['a delay and no transient, as in 0.3.0', { delay: 1 }, { status: 429, headers: { 'retry-after': '600' } }],
+    ['a delay and no transient', { delay: 1 }, { status: 429, headers: { 'retry-after': '600' } }],
     ['an exhausted quota', { code: 'insufficient_quota' }, { status: 429 }],
     ['x-should-retry: false', {}, { status: 500, headers: { 'X-Should-Retry': 'false' } }],
     ['headers that are no object', {}, { status: 400, headers: 'none', response: null, cause: [] }]

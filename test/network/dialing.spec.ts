@@ -127,7 +127,7 @@ describe('dialling a peer', () => {
         .replace('/ws', '/ws/http-path/mesh')
     )
     const [dead] = await silent(1, addressOf(relay))
-    // As an older peer lists them.
+    // The relayed addresses come last, behind more direct ones than are kept.
     a.host.learn(b.host.peer, [...addressesOf(await silent(20)), `${dead!.address}/p2p-circuit`])
     await a.host.dial(b.host.peer)
     assert.deepEqual([transports(a, b), transports(a, relay), dead!.accepted], [['relay'], ['ws'], 0])

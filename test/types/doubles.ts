@@ -1,4 +1,4 @@
-/** Test doubles and handlers as programs for 0.3.0 wrote them, which must still compile. This code is never run. */
+/** Test doubles and handlers as programs write them, which must compile. This code is never run. */
 
 import { z } from 'zod'
 import {

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { TOPIC_CALLS } from '../../../protocols/replicated-topics/call-codec.ts'
 import { MAX_CONSUMERS } from '../../../protocols/replicated-topics/constants.ts'
 import type { Node, PositionRecord } from '../../../src/index.ts'
 import { NAMED, range, SHARED, sorted, topicsMesh } from './kit.ts'
@@ -173,7 +172,7 @@ describe('the positions of replicated topics', () => {
     assert.equal(await admin.positions.delete(secret), true)
   })
 
-  it('refuse invalid names, and fail at once on a leader without the calls', async () => {
+  it('refuse invalid names', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const node = kit.mesh.nodes[1]!
     const { pattern } = AUDIT
@@ -187,19 +186,6 @@ describe('the positions of replicated topics', () => {
     ])
       await assert.rejects(node.positions.declare(position as never), { code: 'ERR_CONFIG' })
     await assert.rejects(node.positions.delete({ ...WORKERS, pattern: 'a..b' }), { code: 'ERR_INVALID_TOPIC' })
-
-    await kit.publish([0])
-    const fields = { ...TOPIC_CALLS.fields }
-    using stack = new DisposableStack()
-    stack.defer(() => void Object.assign(TOPIC_CALLS.fields, fields))
-    for (const op of ['positions', 'declare', 'delete', 'skipped']) Reflect.deleteProperty(TOPIC_CALLS.fields, op)
-    const began = kit.mesh.now
-    for (const call of [() => list(node), () => node.positions.declare(AUDIT), () => node.positions.delete(AUDIT)])
-      await assert.rejects(call(), { code: 'ERR_UNSUPPORTED', message: /later release on the leader/ })
-    assert.ok(kit.mesh.now - began < 1_000)
-    const reader = await kit.subscribe(2, NAMED)
-    await kit.publish([1])
-    await kit.until(() => reader.got.length === 1)
   })
 
   it('are listed in pages across a change of leader, and the limit says how to free one [slow]', async () => {

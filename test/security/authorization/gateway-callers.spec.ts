@@ -29,7 +29,7 @@ describe('authority: a gateway and its callers', function () {
   let roles: RoleIssuer
   let voter: Node
   let web: Node
-  /** Has the gateway's role and no listener, so it names no callers to the leader, like a gateway of 0.2.0. */
+  /** Has the gateway's role and no listener, so it names no callers to the leader. */
   let plain: Node
 
   before(async () => {

@@ -13,7 +13,7 @@ export interface ListNode extends Pick<ClusterNode, 'peer' | 'services'> {
   readonly received: RevocationList[]
 }
 
-/** A node from `start` takes no lists, like one of an earlier release. */
+/** A node from `start` takes no lists, like one without a `ca`. */
 export class ListCluster extends Cluster {
   /** Whether the nodes that start from now on are in a mesh with tickets. */
   onlyGrows = false
