@@ -64,7 +64,7 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
     ...(job.backlog && { backlog: share(job.backlog) }),
     ...(job.link && { bytes: Math.ceil(job.bytes / divisor) }),
     size: Math.min(job.size, maxSize),
-    used: used && !job.released && !job.isolated
+    used: used && !job.released && !job.facesRelease && !job.isolated
   }
 }
 
@@ -89,7 +89,9 @@ export class Comparison {
     const rows = others.length === 0 ? [] : await this.#interleaved(it, others, pace)
     const [ours, theirs]: [Measurement[], Measurement[]] = [[], []]
     for (let run = 1; run <= pace.runs; run++) {
-      const jobs: [Job, Job] = [paced(it.ours, pace), paced(paired.job, pace)]
+      // The hook that loads a release changes how V8 sizes the heap. On one side only, it shifts equal code by up to a tenth.
+      const own = paired.job.released ? { ...it.ours, facesRelease: true } : it.ours
+      const jobs: [Job, Job] = [paced(own, pace), paced(paired.job, pace)]
       const [our, their] = await this.#once(`${it.name} against ${nameOf(paired)}`, jobs, run, async () =>
         run % 2 === 0 ? (await measureBoth(jobs[1], jobs[0])).reverse() : await measureBoth(...jobs)
       )

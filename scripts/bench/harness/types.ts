@@ -65,6 +65,8 @@ export interface Job {
   pattern: Pattern
   /** The latest release, or the commit `BENCH_BASE`, runs in place of the working tree. */
   released?: boolean
+  /** The working tree runs, but is loaded through the same hook as a release. */
+  facesRelease?: boolean
   /** A single-process job runs in a private network namespace, with the servers that it starts. */
   isolated?: boolean
   /** The sender reuses one buffer, and the handler borrows its bytes. */
