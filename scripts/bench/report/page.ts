@@ -86,7 +86,9 @@ export function renderSeparateTables(page: string, prefix: string, results: Resu
 
 /** Replaces only the README's rows that repeat one of those tables. */
 export function renderSeparateHeadlines(readme: string, prefix: string, { rows }: Results): string {
-  const names = separateTables(prefix).flatMap(([, table]) => table.map(([id]) => caseOf(id)))
+  // The comparison with a release has the same cases as the README, but none of their peers.
+  const tables = separateTables(prefix).filter(([name]) => !(name in RELEASE))
+  const names = tables.flatMap(([, table]) => table.map(([id]) => caseOf(id)))
   const lines = HEADLINES.filter((name) => names.includes(name)).map((name) => cellsOutsideSummary(name, rows))
   const rewrite = (line: string): string => {
     const cells = lines.find(([measured]) => line.startsWith(`| ${measured} |`))
