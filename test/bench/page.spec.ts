@@ -231,6 +231,7 @@ describe('the generated tables of docs/speed.md', () => {
       '| Jobs through one worker on the Python package | 12,300 messages/s | Celery on Redis: 2,000 | 6.17 |'
     ])
     assert.deepEqual(changed('overhead'), [])
+    assert.deepEqual(changed('release'), [])
   })
 
   it('write the other documents when one fails', () => {
