@@ -2,6 +2,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { SignedRecord } from '../../protocols/overlay/messages.ts'
 import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Bound } from '../base/core/round-trip.ts'
+import { type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
 import { DIAL_TIMED_OUT, incompatibilityOf } from '../network/errors.ts'
 import type { BootstrapSource } from './bootstrap.ts'
@@ -20,6 +21,7 @@ import { Waiters } from './waiters.ts'
 
 const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
+const JOIN_TIMEOUT_MS = 5_000
 
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
 export class MembershipDriver implements Membership, Pinning, Distances {
@@ -179,6 +181,21 @@ export class MembershipDriver implements Membership, Pinning, Distances {
 
   joined(peers: number, options?: WaitOptions): Promise<void> {
     return this.#waiters.until(() => this.#machine.announced.exchanged >= peers, options)
+  }
+
+  get isJoined(): boolean {
+    const { bootstrap = [] } = this.#init.options ?? {}
+    return (typeof bootstrap !== 'function' && bootstrap.length === 0) || this.#machine.announced.exchanged > 0
+  }
+
+  whenJoined({ timeout = JOIN_TIMEOUT_MS, signal }: WaitBounds = {}): Promise<void> | undefined {
+    if (this.isJoined) return undefined
+    const waiting = new AbortController()
+    const late = (): MeshError =>
+      new MeshError('ERR_NOT_JOINED', ['The node has not joined the mesh.', ...this.joinStatus().attempts].join(' '))
+    const joined = this.#waiters.until(() => this.isJoined, { signal: waiting.signal })
+    const bounds = { signal, timeout: Number.isFinite(timeout) ? timeout : undefined }
+    return withDeadline(joined, this.#init.clock, bounds, late).finally(() => waiting.abort())
   }
 
   /** Like `joined`, but rejects with `ERR_INCOMPATIBLE` if the only mesh within reach has another protocol level. */

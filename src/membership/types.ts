@@ -1,4 +1,5 @@
 import type { MeshError } from '../../protocols/errors.ts'
+import type { WaitBounds } from '../base/deadline.ts'
 import type { Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { BootstrapSource } from './bootstrap.ts'
@@ -28,6 +29,13 @@ export interface Membership {
   announced(version: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
   /** Resolves once the view was exchanged both ways with at least `peers` members. */
   joined(peers: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
+  /** Whether the view shows the mesh. Until it does, the absence of an agent, a subscription or a map proves nothing. */
+  readonly isJoined: boolean
+  /**
+   * Returns undefined if the node has joined. Otherwise the promise resolves when it does, or rejects with
+   * `ERR_NOT_JOINED` after `timeout`, by default 5 s.
+   */
+  whenJoined(options?: WaitBounds): Promise<void> | undefined
   /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
   subscribe(listener: (event: MembershipEvent) => void): () => void
 }
