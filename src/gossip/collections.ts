@@ -15,7 +15,7 @@ abstract class Collection implements Replicated {
   protected readonly map: SharedMap
   readonly #flushed: () => Promise<void>
 
-  constructor(name: string, map: SharedMap, flushed: () => Promise<void>) {
+  constructor(name: string, map: SharedMap, flushed = (): Promise<void> => map.save(true)) {
     this.name = name
     this.map = map
     this.#flushed = flushed

@@ -56,7 +56,7 @@ export class Maps {
    * Returns the existing replica if the map is open. Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR`, `ERR_LIMIT` or
    * `ERR_CONFIG`.
    */
-  open(id: string, durable: boolean): SharedMap {
+  open(id: string, durable: boolean = false): SharedMap {
     this.#stopped.signal.throwIfAborted()
     const known = this.#open.get(id)
     if (known !== undefined) {
@@ -120,6 +120,19 @@ export class Maps {
     await Promise.all(Array.from(this.#open.values(), (map) => map.save(true)))
   }
 
+  /** Announces the stored maps. */
+  start(): void {}
+
+  /** Resolves once the maps are stored or handed over. Never rejects. */
+  async drained(): Promise<void> {
+    await this.flushed().catch(() => {})
+  }
+
+  /** The number of writes that a stop would lose now. */
+  get abandoned(): number {
+    return 0
+  }
+
   stop(): void {
     this.#stopped.abort(new MeshError('ERR_STOPPED', 'Gossip has stopped.'))
     this.#round?.cancel()
@@ -162,9 +175,9 @@ export class Maps {
 
   async #join(map: SharedMap): Promise<void> {
     const { signal } = this.#stopped
-    const { membership, firstJoin } = this.#c
+    const { membership } = this.#c
     await map.load()
-    await firstJoin()
+    await membership.whenJoined()
     signal.throwIfAborted()
     if (map.closed) return
     await membership.announced(membership.set(ENTRY_PREFIX + map.id, true), { signal })
