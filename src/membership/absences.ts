@@ -3,7 +3,10 @@ import type { Membership } from './types.ts'
 
 /** Tells the links which members may return. Call it first, so that other listeners of the view see the result. */
 export function reportAbsences(membership: Membership, reconnections: Reconnections): void {
-  reconnections.standingOf = (peer) => membership.member(peer)
+  reconnections.standingOf = (peer) => {
+    const member = membership.member(peer)
+    return member?.isLongGone ? { state: 'left', record: member.record } : member
+  }
   membership.subscribe((event) => {
     const { record } = event.member
     if (event.kind === 'member-up') reconnections.memberUp(record)

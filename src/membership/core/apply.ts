@@ -2,6 +2,7 @@
 
 import { MAX_REFUTATION } from '../../../protocols/overlay/constants.ts'
 import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
+import { confirmMember, unconfirm } from './catch-up.ts'
 import { digestAbout } from './exchange.ts'
 import { syncsDirectly } from './liveness.ts'
 import { applyClaim } from './status.ts'
@@ -16,6 +17,8 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
     applyToOurselves(view, item)
     return
   }
+  const before = view.known.get(item.peer)
+  const wasLive = before?.isLive === true && before.incarnation === item.incarnation
   const member = memberFor(view, item, from)
   if (member === undefined || item.incarnation !== member.incarnation) return
   if (item.record !== undefined && item.record.record.expires > member.record.expires) {
@@ -26,7 +29,12 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
   applyClaim(view, member, item, item.accuser, from)
   // A revived member is dropped if the view is full.
   const isHeld = view.known.get(member.peer) === member
-  if (!isHeld || !member.isLive || item.to <= member.version) return
+  if (!isHeld || !member.isLive) return
+  // A stale contact's frame may have waited in the socket for as long as this node was away.
+  if (view.contacts.get(from)?.freshness === 'stale') {
+    if (!wasLive) unconfirm(view, member)
+  } else if (item.record !== undefined && isLive(item.state)) confirmMember(view, member)
+  if (item.to <= member.version) return
   // Entries are unsigned, so a forged high version could override the owner's permanently. While the owner is
   // reachable, a third party's report only prompts us to ask the owner.
   if (from !== member.peer && syncsDirectly(view, member)) ask(view, member, member.peer)

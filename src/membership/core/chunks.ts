@@ -62,7 +62,7 @@ function begin({ member, record, after, accuser }: Part, from: number): DeltaIte
     refutation: member.refutation,
     state: member.state,
     accuser: member.state === 'suspect' ? accuser : undefined,
-    record: record && member.signed.blob.byteLength > 0 ? member.signed : undefined,
+    record: record && member.isConfirmed && member.signed.blob.byteLength > 0 ? member.signed : undefined,
     from: full ? 0 : from,
     to: after === undefined ? from : member.version,
     done: after !== undefined,

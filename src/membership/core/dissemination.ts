@@ -114,7 +114,8 @@ export function onSummary(view: MembershipView, contact: Contact, hash: number):
 
 export function onDigest(view: MembershipView, contact: Contact, digest: Digest): void {
   const aboutUs = digest.items.find((item) => item.peer === view.own.peer)
-  const incarnation = aboutUs === undefined || view.leaving ? undefined : view.conflict.mentioned(aboutUs, view.now)
+  // An expiry of 0 names no record, so it is no sign of another process.
+  const incarnation = !aboutUs?.expires || view.leaving ? undefined : view.conflict.mentioned(aboutUs, view.now)
   if (incarnation !== undefined) view.sink.push({ kind: 'sign', incarnation })
   const isSending = view.traffic.isSending(contact.peer)
   if (!isSending || contact.inFlight === undefined) contact.inFlight = new Set()
@@ -134,6 +135,7 @@ export function onDigest(view: MembershipView, contact: Contact, digest: Digest)
 export function onDelta(view: MembershipView, contact: Contact, delta: Delta): void {
   if (delta.items.length > 0) view.hash = undefined
   for (const item of delta.items) applyItem(view, item, contact.peer)
+  if (delta.last && contact.freshness === 'asked') contact.freshness = 'current'
   if (delta.last && !contact.received) {
     contact.received = true
     recordDelay(view, contact.since, contact)

@@ -21,8 +21,8 @@ export function digestAbout(view: MembershipView, member: MemberEntry): Digest {
 }
 
 function toItem(member: MemberEntry): DigestItem {
-  const { peer, incarnation, refutation, state, version, record } = member
-  return { peer, incarnation, refutation, state, expires: record.expires, version }
+  const { peer, incarnation, refutation, state, version, listedExpiry } = member
+  return { peer, incarnation, refutation, state, expires: listedExpiry, version }
 }
 
 /**
@@ -42,6 +42,7 @@ function* lacking(view: MembershipView, digest: Digest, theirs: ReadonlyMap<stri
   // Pinned members can enlarge the view, but the peer's rate limit allows for one view of the ordinary size.
   let introductions = view.options.maxMembers
   for (const member of view.known.values()) {
+    if (!member.isConfirmed) continue
     const item = theirs.get(member.peer)
     const part = compare(member, item, digest, false)
     if (part !== undefined && (item !== undefined || introductions-- > 0)) yield part
@@ -82,12 +83,11 @@ export function hashOf(view: MembershipView): number {
 }
 
 function hashMember(member: MemberEntry): number {
-  const { signed, refutation, state, version, hashed } = member
-  if (hashed?.signed === signed && hashed.refutation === refutation && hashed.state === state) {
-    if (hashed.version === version) return hashed.hash
+  const { peer, incarnation, listedExpiry, refutation, state, version, hashed } = member
+  if (hashed?.version === version && hashed.refutation === refutation && hashed.state === state) {
+    if (hashed.incarnation === incarnation && hashed.listedExpiry === listedExpiry) return hashed.hash
   }
-  const { peer, incarnation, expires } = signed.record
-  const hash = fingerprint(`${peer} ${incarnation} ${expires} ${refutation} ${rankOf(state)} ${version}`)
-  member.hashed = { signed, refutation, state, version, hash }
+  const hash = fingerprint(`${peer} ${incarnation} ${listedExpiry} ${refutation} ${rankOf(state)} ${version}`)
+  member.hashed = { incarnation, listedExpiry, refutation, state, version, hash }
   return hash
 }

@@ -4,6 +4,7 @@ import type { Bound } from '../../base/core/round-trip.ts'
 import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
+import { CatchUp } from './catch-up.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
@@ -27,7 +28,10 @@ import { MembershipView } from './view/view.ts'
  * machine.handle({ kind: 'connected', peer }, now, effects)
  */
 export class MembershipMachine implements Machine<MembershipInput, MembershipEffect> {
+  /** The wall-clock ms of the next input. It reveals a sleep, during which monotonic time may stand still. */
+  wallClock = 0
   readonly #view: MembershipView
+  readonly #catchUp: CatchUp
   readonly #detector: FailureDetector
   readonly #heartbeats: Heartbeats
   readonly #health: LocalHealth
@@ -39,9 +43,11 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   #lag = 0
   /** Monotonic ms of the last tick. */
   #tickedAt = Number.POSITIVE_INFINITY
+  #lastWallClock = Number.POSITIVE_INFINITY
 
   constructor(self: OverlayRecord, options: Partial<MembershipOptions>, random: Random) {
     this.#view = new MembershipView({ record: self, blob: new Uint8Array(0) }, withDefaults(options), random)
+    this.#catchUp = new CatchUp(this.#view)
     this.#detector = new FailureDetector(this.#view)
     this.#heartbeats = new Heartbeats(this.#view)
     this.#repair = new AntiEntropy(this.#view)
@@ -53,6 +59,9 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
 
   handle(input: MembershipInput, now: number, sink: Sink<MembershipEffect>): void {
     const view = this.#view
+    // Ticks leave no long gap between inputs. The first input after an absence need not be one of them.
+    const gap = Math.max(now - view.now, this.wallClock - this.#lastWallClock)
+    this.#lastWallClock = this.wallClock
     if (input.kind === 'tick') {
       // Ticks are aligned, so the wait after a late tick is shorter than the interval.
       const waited = Math.max(0, now - this.#tickedAt - input.lag)
@@ -62,6 +71,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     view.now = now
     view.steady = Math.max(view.steady, now - this.#lag - this.#overdue(now))
     view.sink = sink
+    if (view.ready && gap > view.options.failureTimeout) this.#catchUp.begin(gap)
     switch (input.kind) {
       case 'record':
         this.#takeRecord(input.signed)
@@ -137,6 +147,11 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   /** True if the view has ever been full. */
   get crowded(): boolean {
     return this.#view.partial
+  }
+
+  /** True while this node has been away and its answers to digests leave out members that may be alive. */
+  get isCatchingUp(): boolean {
+    return this.#view.unconfirmed.size > 0
   }
 
   get sparse(): boolean {
@@ -236,6 +251,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     const view = this.#view
     if (!view.ready || view.leaving) return
     this.#detector.tick(lag)
+    this.#catchUp.tick()
     this.#heartbeats.tick()
     this.#repair.tick()
     this.#dialer.tick(lag, awaited)
@@ -273,6 +289,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
       member.lost = contact.parting ? undefined : pace
     }
     view.contacts.delete(peer)
+    if (view.contacts.size === 0) this.#catchUp.begin(0)
     if (member !== undefined && !contact.parting) watch(view, member)
     this.#dialer.disconnected(peer)
     view.sink.push({ kind: 'progress' })
@@ -292,6 +309,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#detector.heard(contact)
     switch (message.kind) {
       case 'digest':
+        this.#catchUp.onDigest(from, message)
         onDigest(view, contact, message)
         break
       case 'summary':

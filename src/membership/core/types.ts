@@ -35,6 +35,8 @@ export interface Member {
   readonly entries: ReadonlyMap<string, Entry>
   /** Set in `member-down` if its connection had just closed while it was being heard, as when a process exits. */
   readonly endedInContact?: boolean
+  /** Set on a dead member if it was missing when this node returned from a long absence. It is not expected back. */
+  readonly isLongGone?: boolean
 }
 
 /** Why a member is no longer in the view. */
@@ -45,9 +47,9 @@ export interface Verdict {
   /**
    * `silent`: its open connection carried nothing. `disconnected`: its connection closed. `unreachable`: a dial,
    * handshake or probe failed. `unrefuted`: another node's suspicion expired here. `isolated`: this node heard from no
-   * peer. `reported`: another node declared it dead.
+   * peer. `reported`: another node declared it dead. `unconfirmed`: no peer knew it after this node had been away.
    */
-  cause: 'silent' | 'disconnected' | 'unreachable' | 'unrefuted' | 'isolated' | 'reported'
+  cause: 'silent' | 'disconnected' | 'unreachable' | 'unrefuted' | 'isolated' | 'reported' | 'unconfirmed'
   /** The peers that were known to suspect it. */
   accusers: string[]
 }

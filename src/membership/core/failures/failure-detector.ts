@@ -1,5 +1,6 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
+import { askFor } from '../dissemination.ts'
 import { isSampleDue, recordSample } from '../distances.ts'
 import { indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
 import { isInGrace, recordDelay } from '../slowness.ts'
@@ -91,7 +92,12 @@ export class FailureDetector {
   }
 
   pong(contact: Contact, seq: number): void {
-    const { ping } = contact
+    const { ping, firstPing } = contact
+    // Sequence numbers wrap around. On a slow link, the answer may be to any ping since the first.
+    if (contact.freshness === 'stale' && firstPing !== undefined && ((seq - firstPing) | 0) >= 0) {
+      contact.freshness = 'asked'
+      askFor(this.#view, contact, true)
+    }
     if (ping?.seq !== seq || this.#view.now - ping.at >= pingInterval(this.#view)) this.#stalls.answeredLate(contact)
     if (ping === undefined || ping.seq !== seq) return
     contact.ping = undefined
@@ -143,8 +149,9 @@ export class FailureDetector {
     const withoutFrames = view.steady - Math.max(contact.heardAt, contact.excusedUntil)
     const isQuiet = withoutFrames >= pingInterval(view) && view.steady >= contact.pingAt
     const isOverdue = view.steady - contact.pingedAt >= pingInterval(view)
-    if ((isQuiet && isOverdue) || ((isOverdue || contact.ping === undefined) && isSampleDue(view, contact)))
-      this.#ping(contact)
+    const isProofDue = contact.freshness === 'stale' && (isOverdue || contact.firstPing === undefined)
+    const wantsSample = (isOverdue || contact.ping === undefined) && isSampleDue(view, contact)
+    if ((isQuiet && isOverdue) || isProofDue || wantsSample) this.#ping(contact)
     contact.unresponsive = idle >= view.options.failureTimeout
     if (contact.unresponsive && !contact.hungUp && !isInGrace(view, contact) && !this.#stalls.mayRecover(contact)) {
       contact.hungUp = true
@@ -155,6 +162,7 @@ export class FailureDetector {
   #ping(contact: Contact): void {
     this.#seq = (this.#seq + 1) % 2 ** 32
     contact.pingedAt = this.#view.steady
+    contact.firstPing ??= this.#seq
     contact.ping = { seq: this.#seq, at: this.#view.now }
     this.#view.sink.push({ kind: 'send', to: [contact.peer], message: { kind: 'ping', seq: this.#seq } })
   }

@@ -35,6 +35,13 @@ export class Contact {
   heartbeatSlot = 0
   /** The outstanding ping. */
   ping: { seq: number; at: number } | undefined
+  /**
+   * `stale`: this node has been away, so the frames that it reads may be old. `asked`: the contact has since answered a
+   * ping, and has been sent a digest. `current`: it has answered that too, or has connected since.
+   */
+  freshness: 'stale' | 'asked' | 'current' = 'current'
+  /** The sequence number of the first ping since it became stale. */
+  firstPing: number | undefined
   pingedAt = Number.NEGATIVE_INFINITY
   readonly roundTrip = new RoundTripFilter()
   /** When the latest round trip was sampled, and until when a feature follows its distance, in steady ms. */

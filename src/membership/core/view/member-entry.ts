@@ -45,6 +45,9 @@ export class MemberEntry implements Member, Claim {
   lost: 'punctual' | 'slow' | undefined
   /** It has been watched before, so the grace period for new members no longer applies. */
   settled = false
+  /** False while it is live and this node has had no news of it since its own absence. See `CatchUp`. */
+  isConfirmed = true
+  isLongGone = false
   /** When this incarnation was first seen, in monotonic ms. */
   readonly since: number
   /** When its connection last closed while it was being heard, in steady ms. */
@@ -52,7 +55,9 @@ export class MemberEntry implements Member, Claim {
   /** Monotonic ms when it died or left. */
   downAt = 0
   /** Its last contribution to the view's hash, and the values that it was computed from. */
-  hashed: (Pick<MemberEntry, 'signed' | 'refutation' | 'state' | 'version'> & { hash: number }) | undefined
+  hashed:
+    | (Pick<MemberEntry, 'listedExpiry' | 'refutation' | 'state' | 'version' | 'incarnation'> & { hash: number })
+    | undefined
 
   constructor(signed: SignedRecord, claim: Pick<Claim, 'refutation' | 'state'>, now: number) {
     this.signed = signed
@@ -70,6 +75,7 @@ export class MemberEntry implements Member, Claim {
     this.refill = undefined
     this.watched = false
     this.lost = undefined
+    this.isConfirmed = true
     return { record, state: isLive(state) ? 'dead' : state, version, entries }
   }
 
@@ -83,6 +89,11 @@ export class MemberEntry implements Member, Claim {
 
   get incarnation(): number {
     return this.signed.record.incarnation
+  }
+
+  /** The expiry that digests and hashes show. It is 0 for an unconfirmed member, which asks peers for the record. */
+  get listedExpiry(): number {
+    return this.isConfirmed ? this.signed.record.expires : 0
   }
 
   get entries(): ReadonlyMap<string, Entry> {

@@ -55,6 +55,9 @@ export class MembershipView {
   readonly updates = new Map<string, PendingUpdate>()
   /** Includes every live member that is silent, watched or suspect, so that a tick need not visit the others. */
   readonly doubted = new Set<MemberEntry>()
+  /** The live members that are not confirmed, and when one was last added or confirmed, in steady ms. See `CatchUp`. */
+  readonly unconfirmed = new Set<MemberEntry>()
+  confirmedAt = 0
   readonly growth = new Growth()
   /** The steady time at which the forwarding rounds so far would have ended at the sustained rate. */
   forwardedUntil = Number.NEGATIVE_INFINITY
@@ -113,10 +116,10 @@ export class MembershipView {
 
   /** Makes the peer an ordinary member, and evicts a member if the view is then over its limit. */
   unpin(peer: string): void {
-    if (this.pinned.delete(peer) && this.live > this.#capacity()) this.#evict(this.#weakest()!)
+    if (this.pinned.delete(peer) && this.live > this.#capacity()) this.evict(this.#weakest()!)
   }
 
-  #evict(member: MemberEntry): void {
+  evict(member: MemberEntry): void {
     this.remove(member, 'evicted')
     this.known.delete(member.peer)
   }
@@ -178,7 +181,7 @@ export class MembershipView {
       const weakest = this.#weakest()
       if (weakest === undefined || this.#closeness(peer, signed) <= this.#closeness(weakest.peer, weakest.signed))
         return
-      this.#evict(weakest)
+      this.evict(weakest)
     }
     const member = new MemberEntry(signed, claim, this.now)
     member.evidenceAt = this.steady
@@ -195,6 +198,7 @@ export class MembershipView {
     if (!member.isLive) return
     this.live--
     this.doubted.delete(member)
+    this.unconfirmed.delete(member)
     // Its version returns to 0, so a pending range of versions would be malformed.
     const pending = this.updates.get(member.peer)
     if (pending !== undefined) pending.after = undefined
@@ -218,9 +222,10 @@ export class MembershipView {
         this.known.delete(member.peer)
         return false
       }
-      this.#evict(weakest)
+      this.evict(weakest)
     }
     member.evidenceAt = this.steady
+    member.isLongGone = false
     this.#count()
     this.emit({ kind: 'member-up', member })
     return true
