@@ -5,6 +5,8 @@ import { MAX_MEMBERS } from '../raft/constants.ts'
 import { DISK_REPORT, PROPOSAL, VOTERS } from './messages.ts'
 
 export const ANNOUNCEMENT_KEY = 'control-plane'
+/** The entry in which any node names the first control plane that it has seen. */
+export const SEEN_KEY = 'control-plane-seen'
 /** The id of a control plane that was founded from a list of peer IDs. */
 export const CONFIGURED_ID = ''
 

@@ -70,7 +70,10 @@ function encodeSmall(message: Exclude<Single, { kind: 'append' | 'snapshot' }>):
       writer.number(message.lastIndex).number(message.lastTerm)
       return { kind: Kind.vote, body: writer.view() }
     case 'vote-reply':
-      writer.number(Number(message.pre)).number(Number(message.granted))
+      writer
+        .number(Number(message.pre))
+        .number(Number(message.granted))
+        .number(message.extensionAge ?? 0)
       return { kind: Kind.voteReply, body: writer.view() }
     case 'timeout-now':
       return { kind: Kind.timeoutNow, body: writer.view() }
@@ -83,7 +86,13 @@ function encodeSmall(message: Exclude<Single, { kind: 'append' | 'snapshot' }>):
 /** At most `MAX_BEATS`. */
 export function encodeHeartbeats(beats: readonly Heartbeat[]): Frame {
   const writer = writerOf(beats)
-  for (const { group, term, commit, round } of beats) writer.text(group).number(term).number(commit).number(round)
+  for (const { group, term, commit, round, extendsLease } of beats)
+    writer
+      .text(group)
+      .number(term)
+      .number(commit)
+      .number(round)
+      .number(extendsLease ? 1 : 0)
   return { kind: Kind.heartbeats, body: writer.view() }
 }
 
@@ -121,7 +130,7 @@ function readMessages(kind: number, reader: Reader): GroupMessage[] {
     case Kind.vote:
       return [readVote(reader)]
     case Kind.voteReply:
-      return [{ ...readHead(reader, 0), kind: 'vote-reply', pre: flag(reader), granted: flag(reader) }]
+      return [readVoteReply(reader)]
     case Kind.timeoutNow:
       return [{ ...readHead(reader), kind: 'timeout-now' }]
     case Kind.snapshot:
@@ -155,7 +164,14 @@ function readBeats<T>(reader: Reader, read: (reader: Reader) => T): T[] {
 }
 
 function readHeartbeat(reader: Reader): Heartbeat {
-  return { ...readHead(reader), kind: 'heartbeat', commit: reader.number(), round: reader.number() }
+  const beat: Heartbeat = { ...readHead(reader), kind: 'heartbeat', commit: reader.number(), round: reader.number() }
+  return flag(reader) ? { ...beat, extendsLease: true } : beat
+}
+
+function readVoteReply(reader: Reader): GroupMessage {
+  const reply = { ...readHead(reader, 0), kind: 'vote-reply', pre: flag(reader), granted: flag(reader) } as const
+  const extensionAge = reader.number()
+  return extensionAge === 0 ? reply : { ...reply, extensionAge }
 }
 
 function readHeartbeatReply(reader: Reader): HeartbeatReply {

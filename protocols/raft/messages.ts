@@ -42,7 +42,13 @@ export type MessageContent =
   /** `index` is the match index or, on rejection, the mismatched `prevIndex`. */
   | { readonly kind: 'append-reply'; readonly index: number; readonly rejected: Hint | undefined }
   /** Small and plain, so that the heartbeats of many groups fit one frame. `round` comes back in the reply. */
-  | { readonly kind: 'heartbeat'; readonly commit: number; readonly round: number }
+  | {
+      readonly kind: 'heartbeat'
+      readonly commit: number
+      readonly round: number
+      /** The round may confirm the renewal of a lease that has no log entry. */
+      readonly extendsLease?: true
+    }
   | { readonly kind: 'heartbeat-reply'; readonly round: number }
   /** `force` marks a leadership transfer (thesis 3.10), so followers vote despite having a live leader. */
   | {
@@ -52,7 +58,8 @@ export type MessageContent =
       readonly lastIndex: number
       readonly lastTerm: number
     }
-  | { readonly kind: 'vote-reply'; readonly pre: boolean; readonly granted: boolean }
+  /** `extensionAge` is the time in ms for which the sender has seen no heartbeat with `extendsLease`. Default 0. */
+  | { readonly kind: 'vote-reply'; readonly pre: boolean; readonly granted: boolean; readonly extensionAge?: number }
   | { readonly kind: 'timeout-now' }
   /** A part of the snapshot's data, from byte `offset` of `total`. */
   | {

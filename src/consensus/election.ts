@@ -19,7 +19,7 @@ export interface Candidate {
   /** This node's peer ID. */
   readonly peer: string
   readonly ttl: number
-  /** Returns a unique ID for each attempt. */
+  /** Returns a unique ID without spaces. */
   nonce(): string
   /** Registers a callback for the agent's close. Returns a function that unregisters it. */
   onClosed(resign: () => void): () => void
@@ -27,13 +27,19 @@ export interface Candidate {
 
 const RETRY_MS = 500
 
-/** Queues for the election's lock and watches its holder. */
+/**
+ * Queues for the election's lock and watches its holder. `isLeader`, `lost` and `leader` change in one step, before
+ * the change is announced. The candidate therefore learns of its own leadership only from its lease, not from the watch.
+ */
 export class Candidacy implements Election {
   readonly #candidate: Candidate
   readonly #ending = new AbortController()
   readonly #changes = new EventHub<Leader>()
   readonly #known = Promise.withResolvers<void>()
   readonly #leave: () => void
+  /** Starts the waiter ID of each of this candidacy's attempts. */
+  readonly #prefix: string
+  #attempts = 0
   #holding: LockLease | undefined
   /** Aborts when the current or next leadership ends. */
   #lost = new AbortController()
@@ -43,6 +49,7 @@ export class Candidacy implements Election {
 
   constructor(candidate: Candidate) {
     this.#candidate = candidate
+    this.#prefix = `${candidate.peer} ${candidate.nonce()}.`
     this.#known.promise.catch(() => {})
     this.#leave = candidate.onClosed(() => void this.resign().catch(() => {}))
     this.#campaigning = this.#campaign()
@@ -59,7 +66,7 @@ export class Candidacy implements Election {
   }
 
   get isLeader(): boolean {
-    return this.#holding?.isHeld === true
+    return this.#holding?.isHeld === true && !this.#ending.signal.aborted
   }
 
   get lost(): AbortSignal {
@@ -88,22 +95,21 @@ export class Candidacy implements Election {
     const resigned = new MeshError('ERR_ABORTED', 'the candidate has resigned')
     this.#known.reject(resigned)
     // Signal the loss before another candidate can take over.
-    if (this.isLeader) this.#lost.abort(resigned)
+    if (this.#holding !== undefined) this.#lost.abort(resigned)
     await this.#campaigning
     await this.#holding?.release(wait)
   }
 
   /** Acquires the lock, and queues again whenever it is lost. */
   async #campaign(): Promise<void> {
-    const { client, clock, name, agent, peer, ttl, nonce } = this.#candidate
+    const { client, clock, name, agent, ttl } = this.#candidate
     const { signal } = this.#ending
     while (!signal.aborted && !client.closed) {
       try {
-        const waiter = waiterOf({ agent, peer, nonce: nonce() })
+        const waiter = `${this.#prefix}${++this.#attempts} ${agent}`
         const holding = await acquire({ client, clock, name, waiter, ttl, signal, timeout: Number.POSITIVE_INFINITY })
         this.#lead(holding)
         await ended(holding.lost, signal)
-        if (!signal.aborted) this.#lost.abort(holding.lost.reason)
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
         if (!signal.aborted && !client.closed) await sleep(clock, RETRY_MS)
@@ -114,7 +120,10 @@ export class Candidacy implements Election {
   #lead(holding: LockLease): void {
     const { agent, peer } = this.#candidate
     this.#holding = holding
+    if (this.#ending.signal.aborted) return
     if (this.#lost.signal.aborted) this.#lost = new AbortController()
+    const lost = this.#lost
+    holding.lost.addEventListener('abort', () => lost.abort(holding.lost.reason), { once: true })
     this.#leads({ agent, peer, token: holding.token })
   }
 
@@ -126,7 +135,7 @@ export class Candidacy implements Election {
       try {
         known = await client.changed('locks', { holder: name }, known, { signal })
         const holder = unpack(known) as { waiter: string; token: number } | undefined
-        const leader = holder && leaderOf(holder)
+        const leader = holder === undefined || holder.waiter.startsWith(this.#prefix) ? undefined : leaderOf(holder)
         if (leader !== undefined) this.#leads(leader)
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
@@ -139,16 +148,13 @@ export class Candidacy implements Election {
   #leads(leader: Leader): void {
     if (this.#ending.signal.aborted || leader.token <= (this.#leader?.token ?? 0)) return
     this.#leader = leader
+    if (this.#holding?.token !== leader.token) this.#holding?.superseded()
     this.#known.resolve()
     this.#changes.emit(leader)
   }
 }
 
-/** Peer IDs and nonces contain no spaces. */
-function waiterOf({ agent, peer, nonce }: { agent: string; peer: string; nonce: string }): string {
-  return `${peer} ${nonce} ${agent}`
-}
-
+/** A waiter ID is the peer ID, a nonce and the agent's name, separated by spaces. */
 function leaderOf({ waiter, token }: { waiter: string; token: number }): Leader | undefined {
   const [peer, nonce, ...agent] = waiter.split(' ')
   return peer === undefined || nonce === undefined ? undefined : { agent: agent.join(' '), peer, token }

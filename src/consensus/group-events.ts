@@ -1,6 +1,6 @@
 /** Emits the node events for a replica's changes of leader and members. */
 
-import { isSameSet } from './core/raft/configuration.ts'
+import { isJoint, isSameSet } from './core/raft/configuration.ts'
 import type { GroupEvent } from './events.ts'
 import type { Replica } from './replica/replica.ts'
 
@@ -17,7 +17,8 @@ export function reportChanges(group: string, replica: Replica, emit: (event: Gro
       emit({ kind: 'consensus-leader', group, term, leader, ...(isPlaced && { reason }) })
     }
     const { voters, learners } = configuration
-    if (replica.recovery === 'fenced') return
+    // A joint configuration still needs the former voters, and may be rolled back.
+    if (replica.recovery === 'fenced' || isJoint(configuration)) return
     if (isSameSet(voters, reported.voters) && isSameSet(learners, reported.learners)) return
     reported = configuration
     emit({ kind: 'consensus-members', group, voters, learners })

@@ -12,9 +12,20 @@ import type { ProposalReply } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import { Candidacy, type Candidate } from './election.ts'
 import type { KnownMembers } from './known-members.ts'
-import { acquire, type LockLease, toLockTimeout } from './lock-lease.ts'
+import { acquire, type LockLease, toLockTimeout, tryAcquire } from './lock-lease.ts'
 import { changeMembers, type MemberChange, type MemberChangeResult } from './member-change.ts'
-import { checkKey, checkName, checkObject, lockOf, membersOf, peerOf, readOf, waitOf, watchOf } from './options.ts'
+import {
+  attemptOf,
+  checkKey,
+  checkName,
+  checkObject,
+  lockOf,
+  membersOf,
+  peerOf,
+  readOf,
+  waitOf,
+  watchOf
+} from './options.ts'
 import type { Replica } from './replica/replica.ts'
 import type {
   ConsensusGroup,
@@ -68,16 +79,19 @@ export abstract class Group implements ConsensusGroup {
 
   async lock(name: string, options: LockOptions = {}): Promise<ConsensusLock> {
     checkName(name)
-    const { wait, ttl } = lockOf(options, 'lock')
+    const { wait, ttl, queues } = attemptOf(options)
     const { client, clock, nonce } = this.parts
     this.parts.allow('lock')
     const { signal, timeout } = wait
+    const acquiring = { client, clock, name: `lock ${name}`, waiter: nonce(), ttl, signal, timeout }
     try {
-      const acquiring = { client, clock, name: `lock ${name}`, waiter: nonce(), ttl, signal, timeout }
-      return this.#lock(name, await acquire(acquiring))
+      const lease = await (queues ? acquire(acquiring) : tryAcquire(acquiring))
+      if (lease !== undefined) return this.#lock(name, lease)
     } catch (error) {
-      throw toLockTimeout(error, name)
+      // A caller that only tries the lock must not take a missing quorum for another holder.
+      throw queues ? toLockTimeout(error, name) : error
     }
+    throw new MeshError('ERR_LOCK_TIMEOUT', `Lock "${name}" has another holder.`, { details: { name } })
   }
 
   #lock(name: string, holding: LockLease): ConsensusLock {
@@ -119,7 +133,7 @@ export abstract class Group implements ConsensusGroup {
     return lock
   }
 
-  async elect(name: string, agent: ElectionAgent, options: LockOptions = {}): Promise<Election> {
+  async elect(name: string, agent: ElectionAgent, options: Omit<LockOptions, 'wait'> = {}): Promise<Election> {
     checkName(name)
     const { wait, ttl } = lockOf(options, 'elect')
     if (typeof agent !== 'object' || agent === null || typeof agent.name !== 'string') {

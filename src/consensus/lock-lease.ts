@@ -21,7 +21,7 @@ interface Held {
 
 /**
  * A held lock, renewed every third of its TTL. It counts as lost one TTL after the last successful renewal was sent.
- * The leader starts its timer later, so no other node gets the lock before that.
+ * The replicas start their timers later, so no other node gets the lock before that.
  */
 export class LockLease {
   readonly token: number
@@ -61,6 +61,11 @@ export class LockLease {
   /** Aborts `lost` ahead of a release that the holder did not request. */
   giveUp(reason: MeshError): void {
     if (this.isHeld) this.#lost.abort(reason)
+  }
+
+  /** Another node has the lock. The timer of a suspended process may not have fired yet. */
+  superseded(): void {
+    this.#lose('another node holds it')
   }
 
   /** Stops renewing, because another command has released the lock. */
@@ -129,29 +134,49 @@ const LEAVE_TIMEOUT_MS = 5_000
  * `ERR_NO_QUORUM` on timeout, `ERR_ABORTED` or `ERR_STOPPED`.
  */
 export async function acquire(acquiring: AcquireRequest): Promise<LockLease> {
-  const { client, clock, name, waiter, ttl, signal, timeout, isFenced } = acquiring
+  const { client, clock, name, waiter, ttl, signal, timeout } = acquiring
   const end = clock.monotonic() + timeout
   const left = (): number => Math.max(0, end - clock.monotonic())
   try {
     for (;;) {
-      const { value, sentAt } = await client.propose(
-        'locks',
-        { acquire: name, waiter, ttl },
-        { signal, timeout: left() },
-        'unordered'
-      )
-      // A grant that took a whole TTL may already have expired, so it is requested again.
-      if (typeof value === 'number' && clock.monotonic() < sentAt + ttl) {
-        return new LockLease({ client, clock, name, token: value, ttl, sentAt, isFenced })
-      }
+      const lease = await request(acquiring, left())
+      if (lease !== undefined) return lease
       // The response may have arrived just after the deadline.
       if (left() === 0) throw new MeshError('ERR_NO_QUORUM', `${name} was not granted in time`, { details: { name } })
       await client.granted(name, waiter, { signal, timeout: Math.min(left(), ttl / 3) })
     }
   } catch (error) {
-    client.propose('locks', { leave: name, waiter }, { timeout: LEAVE_TIMEOUT_MS }).catch(() => {})
+    void leave(acquiring)
     throw error
   }
+}
+
+/** Like `acquire`, but resolves with undefined if the lock is held. `timeout` bounds each call to the group. */
+export async function tryAcquire(acquiring: AcquireRequest): Promise<LockLease | undefined> {
+  const { client, name, signal, timeout } = acquiring
+  // Reading first keeps a caller that polls a held lock out of its queue and out of the log.
+  if ((await client.read('locks', { holder: name }, 'strong', { signal, timeout })) !== undefined) return undefined
+  const lease = await request(acquiring, timeout).catch((error: unknown) => {
+    void leave(acquiring)
+    throw error
+  })
+  if (lease === undefined) await leave(acquiring)
+  return lease
+}
+
+/** Joins the queue or renews the entry, and returns the lease if it is granted. */
+async function request(acquiring: AcquireRequest, timeout: number): Promise<LockLease | undefined> {
+  const { client, clock, name, waiter, ttl, signal, isFenced } = acquiring
+  const command = { acquire: name, waiter, ttl }
+  const { value, sentAt } = await client.propose('locks', command, { signal, timeout }, 'unordered')
+  if (typeof value !== 'number') return undefined
+  // A grant that took a whole TTL may already have expired, so it does not count.
+  if (clock.monotonic() >= sentAt + ttl) return undefined
+  return new LockLease({ client, clock, name, token: value, ttl, sentAt, isFenced })
+}
+
+function leave({ client, name, waiter }: AcquireRequest): Promise<unknown> {
+  return client.propose('locks', { leave: name, waiter }, { timeout: LEAVE_TIMEOUT_MS }).catch(() => {})
 }
 
 /** Converts `ERR_NO_QUORUM` to `ERR_LOCK_TIMEOUT`. */

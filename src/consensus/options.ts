@@ -97,6 +97,14 @@ export function lockOf(options: LockOptions, call: string): { wait: Wait; ttl: n
   return { wait: waitOf(wait, call), ttl }
 }
 
+/** A `timeout` of 0 leaves no time to ask the group, so it stands for `wait: false`. */
+export function attemptOf(options: LockOptions): { wait: Wait; ttl: number; queues: boolean } {
+  checkObject(options)
+  const { wait = true, timeout, ...rest } = options
+  if (typeof wait !== 'boolean') throw invalidOption('wait', 'true or false')
+  return { ...lockOf({ ...rest, timeout: timeout === 0 ? undefined : timeout }, 'lock'), queues: wait && timeout !== 0 }
+}
+
 export function watchOf(options: WatchOptions): { from: number | undefined; signal: AbortSignal | undefined } {
   checkObject(options)
   const { from, signal, ...unknown } = options

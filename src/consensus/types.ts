@@ -41,6 +41,11 @@ export interface ProposeResult<Result = Payload> {
 
 export interface LockOptions extends WaitOptions {
   /**
+   * With false, `lock()` takes a free lock and does not queue for a held one. It then rejects with `ERR_LOCK_TIMEOUT`
+   * if the lock is held, and with `ERR_NO_QUORUM` if the group does not answer. `timeout: 0` means the same. Default true.
+   */
+  wait?: boolean | undefined
+  /**
    * The lock expires after this many ms without renewal, and is renewed every third of that. 100 to 86,400,000; default
    * 10,000.
    */
@@ -75,7 +80,7 @@ export interface Leader {
 
 /** An agent's candidacy, which lasts until it resigns. */
 export interface Election extends AsyncDisposable {
-  /** The last leader known to this node. */
+  /** The last leader known to this node, which may have died or lost since. Act on `isLeader`. */
   readonly leader: Leader
   /** Whether this candidate leads. Becomes false as soon as its TTL runs out on the local clock. */
   readonly isLeader: boolean
@@ -84,7 +89,10 @@ export interface Election extends AsyncDisposable {
    * the node aborts it with `ERR_ABORTED`. Each period of leadership has a new signal.
    */
   readonly lost: AbortSignal
-  /** Yields each new leader until the candidacy ends, the loop exits or `signal` aborts. */
+  /**
+   * Yields each new leader, once `leader`, `isLeader` and `lost` show the change. Ends when the candidacy does, the
+   * loop exits or `signal` aborts.
+   */
   changes(options?: { signal?: AbortSignal | undefined }): AsyncIterableIterator<Leader>
   /** Ends the candidacy and passes on any leadership. Idempotent. */
   resign(options?: WaitOptions): Promise<void>
@@ -173,7 +181,7 @@ export interface ConsensusGroup {
    * await using election = await config.elect('scheduler', planner)
    * if (election.isLeader) schedule({ signal: election.lost })
    */
-  elect(name: string, agent: ElectionAgent, options?: LockOptions): Promise<Election>
+  elect(name: string, agent: ElectionAgent, options?: Omit<LockOptions, 'wait'>): Promise<Election>
   /**
    * Changes the members by joint consensus, and resolves when the change is complete. A new host must have opened the
    * group with `node.consensus()`, and votes only once it has caught up.

@@ -99,7 +99,7 @@ describe('consensus: locks', () => {
     }
   })
 
-  it('survive a leader change with a fresh ttl', async () => {
+  it('survive a leader change', async () => {
     const lock = await groups[4]!.lock('x', { ttl: 6_000 })
     const leader = await leaderOf(mesh, groups)
     mesh.crash(leader)
@@ -123,6 +123,40 @@ describe('consensus: locks', () => {
     assert(mesh.now - from < 10_000)
     await third.release()
   })
+
+  for (const how of ['hands over', 'crashes']) {
+    it(`of a dead holder pass on after their ttl although the leader ${how}`, async () => {
+      await mesh.advance(10_000)
+      const leader = await leaderOf(mesh, groups)
+      await groups[4]!.lock('x')
+      const from = mesh.now
+      mesh.crash(4)
+      const next = groups[3]!.lock('x', { timeout: 60_000 })
+      await mesh.advance(6_000)
+      if (how === 'crashes') mesh.crash(leader)
+      else await groups[leader]!.transferLeadership()
+      await next
+      assert(mesh.now - from >= 10_000 && mesh.now - from < 11_500, `after ${mesh.now - from} ms`)
+    })
+  }
+
+  for (const options of [{ wait: false }, { timeout: 0 }]) {
+    it(`can be tried with ${JSON.stringify(options)}`, async () => {
+      const from = mesh.now
+      const tries = await Promise.allSettled(groups.map((group) => group.lock('x', options)))
+      const held = tries.flatMap((one) => (one.status === 'fulfilled' ? one.value : []))
+      const codes = tries.flatMap((one) => (one.status === 'rejected' ? one.reason.code : []))
+      assert.deepEqual(codes, Array(4).fill('ERR_LOCK_TIMEOUT'))
+      await assert.rejects(groups[3]!.lock('x', options), { code: 'ERR_LOCK_TIMEOUT', details: { name: 'x' } })
+      // No failed attempt is left in the queue.
+      await held[0]!.release()
+      await (await groups[4]!.lock('x', options)).release()
+      assert(mesh.now - from < 1_000)
+      mesh.partition([4], [0, 1, 2, 3])
+      await assert.rejects(groups[4]!.lock('x', options), { code: 'ERR_NO_QUORUM' })
+      await assert.rejects(groups[4]!.lock('x', { wait: 'no' as never }), { code: 'ERR_CONFIG' })
+    })
+  }
 
   it('are disposed of', async () => {
     let kept: ConsensusLock
@@ -195,6 +229,34 @@ describe('consensus: elections', () => {
     await leading(mesh, first)
     assert.equal(first.lost.aborted, false)
     assert(first.leader.token > second.leader.token)
+  })
+
+  it('announce a change only once isLeader, leader and lost show it', async () => {
+    await using mesh = await createMesh({ nodes: 5, seed: 3 })
+    const groups = await openGroups(mesh, 3)
+    const elections = await Promise.all(
+      mesh.nodes.map(async (node, i) => {
+        const election = await groups[i]!.elect('scheduler', await node.agent(`planner ${i}`))
+        assert.equal(election.isLeader, election.leader.agent === `planner ${i}`)
+        return election
+      })
+    )
+    const named: unknown[] = []
+    const followed = elections.map(async (election, i) => {
+      for await (const leader of election.changes()) {
+        assert.deepEqual([election.leader, election.isLeader], [leader, leader.agent === `planner ${i}`])
+        if (election.isLeader) named.push(election.lost.aborted)
+      }
+    })
+    const leadsWhenLost: boolean[] = []
+    for (const _ of elections) {
+      const leading = elections.find(({ isLeader }) => isLeader)!
+      leading.lost.addEventListener('abort', () => leadsWhenLost.push(leading.isLeader))
+      await leading.resign()
+      await mesh.advance(1_000)
+    }
+    await Promise.all(followed)
+    assert.deepEqual([named, leadsWhenLost], [Array(4).fill(false), Array(5).fill(false)])
   })
 
   it('accept only local agents and respect the timeout', async () => {

@@ -111,6 +111,19 @@ describe('consensus on slow links', () => {
     assert.equal(lock.lost.aborted, true)
   })
 
+  it('lets a new leader honour a renewal that its predecessor kept outside the log', async () => {
+    await start({ bandwidth: SLOW })
+    const lock = await client.lock('migrate', { ttl: 6_000 })
+    leader.propose('large', VALUE).catch(() => {})
+    await mesh.advance(9_000)
+    assert.equal(lock.lost.aborted, false)
+    const survivor = groups.slice(0, 3).find((group) => group !== leader)!
+    mesh.crash(groups.indexOf(leader))
+    mesh.partition([0, 1, 2], [3])
+    await survivor.lock('migrate', { timeout: 30_000 })
+    assert.equal(lock.lost.aborted, true)
+  })
+
   it("keeps a caller's timeout as a hard limit, and reports the bytes sent", async () => {
     await start({ bandwidth: SLOW })
     const isPartial = ({ code, message }: MeshError): boolean =>

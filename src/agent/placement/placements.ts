@@ -3,7 +3,7 @@
 import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
-import { sleep } from '../../base/deadline.ts'
+import { aborted, sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import type { ConsensusGroups } from '../../consensus/groups.ts'
@@ -46,7 +46,7 @@ export class Placements implements Placement {
     const { client, wait } = await this.#resolveOptions(options, TIMEOUT_MS)
     const left = this.#countdown(wait)
     const { value } = await client.propose(MEMBERS, { place: agent, at }, left())
-    await this.#untilRoutable(agent, at, left)
+    await this.#untilActive(agent, at, left)
     return placedOf(agent, { at, since: value as number })
   }
 
@@ -57,10 +57,10 @@ export class Placements implements Placement {
     const left = this.#countdown(wait)
     const before = await recordIn(client, agent, left())
     if (before === undefined) throw new MeshError('ERR_CONFLICT', `Agent "${agent}" is not placed. Call place() first.`)
-    if (before.at === peer && before.to === undefined) return placedOf(agent, before)
-    await client.propose(MEMBERS, { moving: agent, from: before.at, to: peer }, left())
-    const placed = await this.#moved(client, agent, { ...before, to: peer }, left)
-    await this.#untilRoutable(agent, peer, left, before.at)
+    const isThere = before.at === peer && before.to === undefined
+    if (!isThere) await client.propose(MEMBERS, { moving: agent, from: before.at, to: peer }, left())
+    const placed = isThere ? placedOf(agent, before) : await this.#moved(client, agent, { ...before, to: peer }, left)
+    await this.#untilActive(agent, peer, left, before.at)
     return placed
   }
 
@@ -68,6 +68,17 @@ export class Placements implements Placement {
     const { clock } = this.#components
     const end = clock.monotonic() + wait.timeout
     return () => ({ ...wait, timeout: Math.max(0, end - clock.monotonic()) })
+  }
+
+  /** Like `#untilRoutable`, but rejects if the wait ends before the agent is active. */
+  async #untilActive(agent: string, peer: string, left: () => RemainingWait, previous = peer): Promise<void> {
+    const { mayHave, isUp } = this.#components
+    await this.#untilRoutable(agent, peer, left, previous)
+    if (!mayHave(agent, peer) || isUp(agent, peer)) return
+    const { signal } = left()
+    if (signal?.aborted) throw aborted(signal)
+    const message = `Agent "${agent}" was placed on ${peer}, but has not become active there in time. Check that node.`
+    throw new MeshError('ERR_TIMEOUT', message, { details: { agent } })
   }
 
   /**
@@ -129,7 +140,14 @@ export class Placements implements Placement {
     try {
       for (;;) {
         const value = await client.changed(MEMBERS, { placements: true }, known, wait)
-        yield* differences(unpack(known) as Records, unpack(value) as Records)
+        const before = new Map(unpack(known) as Records)
+        const left = this.#countdown({ signal: wait.signal, timeout: TIMEOUT_MS })
+        for (const change of differences(before, unpack(value) as Records)) {
+          const { agent, peer, to } = change
+          if (peer !== undefined && to === undefined)
+            await this.#untilRoutable(agent, peer, left, before.get(agent)?.at)
+          yield change
+        }
         known = value
       }
     } catch (error) {
@@ -188,7 +206,7 @@ async function changed(
   }
 }
 
-function* differences(before: Records, after: Records): Generator<PlacementChange> {
+function* differences(before: ReadonlyMap<string, PlacementRecord>, after: Records): Generator<PlacementChange> {
   const known = new Map(before)
   for (const [agent, record] of after) {
     const { since, to } = known.get(agent) ?? {}

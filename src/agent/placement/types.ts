@@ -39,8 +39,8 @@ export interface RecordedHost {
  */
 export interface Placement {
   /**
-   * Assigns an agent to a node. If it is already registered there, also waits until this node can reach it. Rejects
-   * with `ERR_CONFLICT` if it is placed on another node; use `move()` instead. In the control plane, a node recorded as
+   * Assigns an agent to a node. If it is already registered there, also waits until this node can reach it, or
+   * rejects with `ERR_TIMEOUT`. Rejects with `ERR_CONFLICT` if it is placed on another node; use `move()` instead. In the control plane, a node recorded as
    * departed does not count as holding it.
    */
   place(agent: string, peer: PeerId | string, options?: PlacementOptions): Promise<Placed>
@@ -61,8 +61,9 @@ export interface Placement {
   /** Deactivates the agent everywhere, so messages to it wait or fail. Resolves with whether it was placed. */
   remove(agent: string, options?: PlacementOptions): Promise<boolean>
   /**
-   * Yields all current placements, then each change. Rapid changes may be merged into the latest. Ends when the node
-   * stops, the loop is left or `signal` aborts.
+   * Yields all current placements, then each change. Rapid changes may be merged into the latest. A new host is yielded
+   * once this node routes to it, or after 5 s if the agent does not become active there. Ends when the node stops,
+   * the loop is left or `signal` aborts.
    *
    * @example
    * for await (const { agent, peer } of node.placement.changes()) console.log(agent, peer)

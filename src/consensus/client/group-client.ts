@@ -162,7 +162,10 @@ export class GroupClient {
 
   /** Long-polls the leader until the query's encoded result differs from `known`, or the poll expires. */
   async changed(part: string, question: unknown, known: Uint8Array, wait: Wait): Promise<Uint8Array> {
-    return (await this.#calls.lead({ op: 'await', part, question: pack(question), known }, wait)).value
+    const { index, value } = await this.#calls.lead({ op: 'await', part, question: pack(question), known }, wait)
+    // A session read must show what has been announced.
+    this.#reads.saw(index)
+    return value
   }
 
   /** Long-polls for the part's commands from index `from`. The result may be empty. */

@@ -1,4 +1,4 @@
-/** Expires lock leases on the leader. */
+/** Times lock leases on every replica, and expires them on the leader. */
 
 import { POLL } from '../../../protocols/consensus/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -20,6 +20,7 @@ interface Renewal {
 interface LeaseTimer extends Due {
   readonly lease: string
   readonly expiry: object
+  readonly ttl: number
 }
 
 /** The minimum number of timers before released leases are pruned. */
@@ -28,15 +29,16 @@ const MIN_PRUNE_SIZE = 1_024
 const RETRY_MS = 1_000
 
 /**
- * The replicated state has no clock, so the leader times each lease from when it applied the last renewal. A new leader
- * restarts every TTL in full, as etcd does.
+ * The replicated state has no clock, so each replica times a lease from when it applied the last renewal. That is after
+ * the holder sent it, so a new leader can keep its timers. Only the leader's timers run.
  */
 export class LeaseExpirer {
   readonly #replica: Replica
   readonly #clock: Clock
-  #timerQueue: TimerQueue<LeaseTimer>
+  /** Set while this replica leads. */
+  #timerQueue: TimerQueue<LeaseTimer> | undefined
   readonly #leave: () => void
-  #unfollow: (() => void) | undefined
+  readonly #unfollow: () => void
   /** The expiry of each lease. */
   readonly #timers = new Map<string, LeaseTimer>()
   /** The size at which released leases are pruned. */
@@ -47,14 +49,18 @@ export class LeaseExpirer {
   constructor(replica: Replica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
-    this.#timerQueue = this.#newTimerQueue()
     this.#leave = replica.onChange(() => this.#changed())
+    this.#unfollow = replica.follow(replica.applied + 1, (followed) => {
+      if ('snapshot' in followed || followed.applied.some(touchesLocks)) this.#refresh()
+    })
+    this.#refresh()
     this.#changed()
   }
 
   stop(): void {
     this.#leave()
-    this.#reset()
+    this.#unfollow()
+    this.#stopTimers()
   }
 
   /** Returns the renewal in a command, if the log would make it wait for large entries. */
@@ -73,11 +79,11 @@ export class LeaseExpirer {
   /**
    * Renews a lease without a log entry, as etcd does. Resolves with false if the log must decide.
    *
-   * A quorum confirms this leader after the request, so any later leader restarts the TTL after the holder did. An
+   * A quorum witnesses the extension after the request, so any later leader waits for a TTL from then. An
    * earlier leader's expiry is applied by then, and this leader has proposed none while the lease has a timer.
    */
   async extend({ name, token }: Renewal): Promise<boolean> {
-    await this.#replica.reached(await this.#replica.readIndex(), { timeout: POLL })
+    await this.#replica.reached(await this.#replica.extensionIndex(), { timeout: POLL })
     const holder = this.#replica.query('locks', { holder: name }) as { token: number; ttl: number } | undefined
     const timer = this.#timers.get(leaseOf({ expire: name, token }))
     if (timer === undefined || holder?.token !== token) return false
@@ -85,30 +91,19 @@ export class LeaseExpirer {
     return true
   }
 
-  #newTimerQueue(): TimerQueue<LeaseTimer> {
-    return new TimerQueue(this.#clock, (timer) => void this.#end(timer))
-  }
-
   #changed(): void {
-    const leads = this.#replica.status().role === 'leader'
-    if (!leads) this.#reset()
-    else if (this.#unfollow === undefined) {
-      this.#unfollow = this.#replica.follow(this.#replica.applied + 1, (followed) => {
-        // Delivery steps release locks too.
-        const touches = ({ part }: { part: string }): boolean => part === 'locks' || part === 'deliveries'
-        if ('snapshot' in followed || followed.applied.some(touches)) this.#refresh()
-      })
-      this.#refresh()
+    if (this.#replica.status().role !== 'leader') this.#stopTimers()
+    else if (this.#timerQueue === undefined) {
+      this.#prune()
+      this.#timerQueue = new TimerQueue(this.#clock, (timer) => void this.#end(timer))
+      for (const timer of this.#timers.values()) this.#timerQueue.add(timer)
     }
   }
 
-  #reset(): void {
-    this.#unfollow?.()
-    this.#unfollow = undefined
-    this.#timerQueue.stop()
-    this.#timerQueue = this.#newTimerQueue()
-    this.#timers.clear()
-    this.#known = 0
+  #stopTimers(): void {
+    for (const timer of this.#timers.values()) this.#timerQueue?.remove(timer)
+    this.#timerQueue?.stop()
+    this.#timerQueue = undefined
   }
 
   #refresh(): void {
@@ -116,7 +111,7 @@ export class LeaseExpirer {
     const { applied } = this.#replica
     const deadlines = this.#replica.query('locks', { deadlines: this.#known }) as readonly Deadline[]
     this.#known = applied
-    for (const [ttl, expiry] of deadlines) this.#set({ lease: leaseOf(expiry), expiry, at: now + ttl, slot: -1 })
+    for (const [ttl, expiry] of deadlines) this.#set({ lease: leaseOf(expiry), expiry, ttl, at: now + ttl, slot: -1 })
     if (this.#timers.size > this.#pruneAt) this.#prune()
   }
 
@@ -126,7 +121,7 @@ export class LeaseExpirer {
     const current = new Set(deadlines.map(([, expiry]) => leaseOf(expiry)))
     for (const [lease, timer] of this.#timers) {
       if (current.has(lease)) continue
-      this.#timerQueue.remove(timer)
+      this.#timerQueue?.remove(timer)
       this.#timers.delete(lease)
     }
     this.#pruneAt = 2 * this.#timers.size + MIN_PRUNE_SIZE
@@ -134,24 +129,29 @@ export class LeaseExpirer {
 
   #set(timer: LeaseTimer): void {
     const former = this.#timers.get(timer.lease)
-    if (former !== undefined) this.#timerQueue.remove(former)
+    if (former !== undefined) this.#timerQueue?.remove(former)
     this.#timers.set(timer.lease, timer)
-    this.#timerQueue.add(timer)
+    this.#timerQueue?.add(timer)
   }
 
   /** Proposes the expiry. It has no effect if a renewal commits first. */
   async #end(timer: LeaseTimer): Promise<void> {
+    const now = this.#clock.monotonic()
+    const safeAt = this.#replica.extendedAt + timer.ttl
+    if (safeAt > now) {
+      // A late vote may still lower the bound.
+      this.#set({ ...timer, at: Math.min(safeAt, now + RETRY_MS), slot: -1 })
+      return
+    }
     this.#timers.delete(timer.lease)
     if (!this.#isCurrent(timer.expiry)) return
-    const timerQueue = this.#timerQueue
     try {
       await this.#replica.propose(
         encodeCommand({ session: 0, number: 0, oldest: 0, part: 'locks', body: timer.expiry })
       )
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      if (timerQueue !== this.#timerQueue || this.#timers.has(timer.lease)) return
-      this.#set({ ...timer, at: this.#clock.monotonic() + RETRY_MS })
+      if (!this.#timers.has(timer.lease)) this.#set({ ...timer, at: this.#clock.monotonic() + RETRY_MS, slot: -1 })
     }
   }
 
@@ -162,6 +162,11 @@ export class LeaseExpirer {
     const holder = this.#replica.query('locks', { holder: expire }) as { token: number } | undefined
     return holder?.token === token
   }
+}
+
+/** Delivery steps release locks too. */
+function touchesLocks({ part }: { part: string }): boolean {
+  return part === 'locks' || part === 'deliveries'
 }
 
 /** A lease ID that is stable across renewals. */

@@ -1,6 +1,11 @@
 /** An index of the control plane's announcements in the membership view. */
 
-import { ANNOUNCEMENT_KEY, type Announcement, parseAnnouncement } from '../../../protocols/consensus/announcement.ts'
+import {
+  ANNOUNCEMENT_KEY,
+  type Announcement,
+  parseAnnouncement,
+  SEEN_KEY
+} from '../../../protocols/consensus/announcement.ts'
 import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import type { Member } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -22,6 +27,8 @@ export interface AnnouncementsComponents {
 export class Announcements {
   readonly #components: AnnouncementsComponents
   readonly #nodes = new Map<string, AnnouncedNode>()
+  /** The first control plane that this node has seen. */
+  #seen: string | undefined
   /** This node's announcement in MessagePack. */
   published: Uint8Array | undefined
   readonly stop: () => void
@@ -55,6 +62,17 @@ export class Announcements {
   /** The ids of the visible control planes, sorted. */
   ids(): string[] {
     return [...new Set(this.all().flatMap(({ id }) => id ?? []))].sort()
+  }
+
+  /** The nodes that have seen a control plane, including this one, with its id. They outlast an outage of its voters. */
+  witnesses(): Map<string, string> {
+    const { self, membership } = this.#components
+    const witnesses = new Map(this.#seen === undefined ? [] : [[self, this.#seen]])
+    for (const { record, entries } of membership.members()) {
+      const id = entries.get(SEEN_KEY)?.value
+      if (typeof id === 'string') witnesses.set(record.peer, id)
+    }
+    return witnesses
   }
 
   /** The most recent list of voters that a node of the control plane announces. */
@@ -98,7 +116,17 @@ export class Announcements {
   #set(peer: string, node: AnnouncedNode | undefined): void {
     if (node !== undefined) this.#nodes.set(peer, node)
     else if (!this.#nodes.delete(peer)) return
+    if (node?.id !== undefined && this.#seen === undefined) this.#witness(node)
     this.#components.changed()
+  }
+
+  /** A node with an announcement of its own needs no second entry. */
+  #witness({ id, peer }: AnnouncedNode): void {
+    const { self, membership, mayVote } = this.#components
+    if (this.#nodes.get(self)?.id !== undefined || !mayVote(peer)) return
+    this.#seen = id
+    // This runs within an event of the membership.
+    queueMicrotask(() => membership.set(SEEN_KEY, id))
   }
 }
 

@@ -115,7 +115,9 @@ export class ControlPlane {
     const client = this.#group?.parts.client
     const voters =
       client !== undefined && (client.isMember || announced.length === 0) ? client.members.voters : announced
-    return { id, voters, nodes: this.#announcements.all(), levelRefusal: this.#components.levelRefusal }
+    const { levelRefusal, membership } = this.#components
+    const witnesses = (): string[] => [...this.#announcements.witnesses().keys()]
+    return { id, voters, nodes: this.#announcements.all(), levelRefusal, isJoined: membership.isJoined, witnesses }
   }
 
   addCompanion(companion: Companion): CompanionLocator {

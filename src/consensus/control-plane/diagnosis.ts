@@ -18,6 +18,9 @@ export interface Situation {
   readonly nodes: readonly AnnouncedNode[]
   /** The error with which this node has refused a peer of another protocol level, if it has. */
   levelRefusal(peer: string): MeshError | undefined
+  readonly isJoined: boolean
+  /** The nodes that have seen a control plane. */
+  witnesses(): readonly string[]
   /** The companion group that is needed, if any. */
   readonly companion?: string | undefined
 }
@@ -27,10 +30,14 @@ const NONE =
   'controlPlane: { expect: 3 } (phoenix start --expect-voters 3), or one with expect: 1 for development. ' +
   'If they are running, check "bootstrap", and that access rules allow them to "vote".'
 
+const UNJOINED =
+  'This node has not joined its mesh, which may already have a control plane, so it founds none. ' +
+  'Start a node at one of its "bootstrap" addresses. The first node of a new mesh needs no "bootstrap".'
+
 export function diagnose(situation: Situation): Diagnosis {
   const { id, nodes } = situation
   const ids = idsOf(nodes)
-  if (id === undefined) return ids.length > 1 ? conflict(nodes, undefined) : formation(nodes)
+  if (id === undefined) return ids.length > 1 ? conflict(nodes, undefined) : formation(situation)
   if (ids.length > 0 && !ids.includes(id)) {
     const message =
       `This node uses ${nameOf(id)}, of which no node is in the mesh, and it now sees ${ids.map(nameOf).join(' and ')}. ` +
@@ -77,11 +84,19 @@ export function nameOf(id: string): string {
   return id === CONFIGURED_ID ? 'the control plane of controlPlane.voters' : `control plane ${id}`
 }
 
-function formation(nodes: readonly AnnouncedNode[]): Diagnosis {
+function formation({ nodes, isJoined, witnesses }: Situation): Diagnosis {
   const candidates = nodes.filter(({ expect }) => expect !== undefined)
   const sizes = [...new Set(candidates.map(({ expect }) => expect!))].sort((a, b) => a - b)
   const [expect] = sizes
   if (expect === undefined) return { reason: 'none', message: NONE }
+  if (!isJoined) return { reason: 'forming', message: UNJOINED }
+  const absent = idsOf(nodes).length === 0 ? witnesses() : []
+  if (absent.length > 0) {
+    const message =
+      'This mesh has a control plane whose nodes are all away, so no other is founded. Start its voters again. ' +
+      `If it was deleted on purpose, restart the nodes that remember it: ${list(absent)}.`
+    return { reason: 'no-quorum', message }
+  }
   if (sizes.length > 1) {
     const hostsOf = (size: number): string =>
       list(candidates.filter((one) => one.expect === size).map(({ peer }) => peer))

@@ -26,15 +26,14 @@ export interface FormationDriverComponents {
   changed(): void
 }
 
-/** How long a node that has reached none of its bootstrap peers waits before it considers itself the first. */
-const BOOTSTRAP_WAIT_MS = 5_000
 /** How long a repaired folder without a record looks for the control plane to which its log belongs. */
 const IDENTIFY_MS = 15_000
 
 export class FormationDriver {
   readonly #components: FormationDriverComponents
   readonly #formation: Formation
-  readonly #startedAt: number
+  /** The last time at which the node was outside its mesh, or its start. */
+  #unjoinedAt: number
   /** The control plane to assume for a stored log, if no other is seen. A node with such a log never founds. */
   readonly #fallback: JoinedRecord | undefined
   #saving = false
@@ -54,8 +53,8 @@ export class FormationDriver {
     const { self, expect, clock, rng } = components
     const newId = (): string => Buffer.from(rng.bytes(8)).toString('hex')
     this.#components = components
-    this.#startedAt = clock.monotonic()
-    this.#formation = new Formation({ self, expect, newId }, record, this.#startedAt)
+    this.#unjoinedAt = clock.monotonic()
+    this.#formation = new Formation({ self, expect, newId }, record, this.#unjoinedAt)
     this.#fallback = fallback
   }
 
@@ -85,15 +84,16 @@ export class FormationDriver {
     const { self, clock, membership, announcements, distant, hasBootstrap } = this.#components
     const now = clock.monotonic()
     const isolated = Iterator.from(membership.members()).next().done === true
-    const awaitsMesh = isolated && hasBootstrap && now - this.#startedAt < BOOTSTRAP_WAIT_MS
+    if (!membership.isJoined) this.#unjoinedAt = now
     const view = {
       peers: announcements.all().filter(({ peer }) => peer !== self),
-      informed: this.isCandidate && !awaitsMesh && distant.hasSearched,
+      informed: this.isCandidate && membership.isJoined && distant.hasSearched,
+      witnessed: [...announcements.witnesses().values()],
       alone: isolated && !hasBootstrap,
       votersOf: (id: string) => announcements.votersOf(id)
     }
     const next = this.#formation.next(view, now)
-    if (next !== undefined || this.joined !== undefined || now - this.#startedAt < IDENTIFY_MS) return next
+    if (next !== undefined || this.joined !== undefined || now - this.#unjoinedAt < IDENTIFY_MS) return next
     return announcements.ids().length === 0 ? this.#fallback : undefined
   }
 

@@ -4,6 +4,7 @@ import type { GroupProgress } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { StoreList } from '../../../protocols/raft/messages.ts'
 import type { WaitBounds } from '../../base/deadline.ts'
+import { concernsExtensions, LeaseExtensions } from '../core/lease-extensions.ts'
 import { isJoint, isSameSet, type TargetConfiguration } from '../core/raft/configuration.ts'
 import { quorumReached } from '../core/raft/quorum.ts'
 import { bestSuccessor } from '../core/raft/transfer.ts'
@@ -43,6 +44,7 @@ export class Replica {
   readonly #engine: RaftDriver
   readonly #peerFilter: PeerFilter
   readonly #recovery: Recovery
+  readonly #extensions: LeaseExtensions
   #reconfiguring = false
   #leaderCommit: number | undefined
   #heartbeats = 0
@@ -53,7 +55,8 @@ export class Replica {
   constructor(components: ReplicaComponents) {
     this.group = components.group
     this.#components = components
-    this.#engine = new RaftDriver(components)
+    this.#extensions = new LeaseExtensions(components.self, components.clock.monotonic())
+    this.#engine = new RaftDriver({ ...components, send: (message) => this.#send(message) })
     this.#peerFilter = new PeerFilter(components.founders, (peer) => this.#engine.knows(peer), components.self)
     this.#recovery = new Recovery(components, this.#engine)
   }
@@ -103,6 +106,26 @@ export class Replica {
     const index = this.#engine.reads.add()
     this.#engine.gather()
     return index
+  }
+
+  /** Like `readIndex`, and a majority also remembers that this leader may renew a lease without a log entry. */
+  extensionIndex(): Promise<number> {
+    this.#extensions.begin(this.#components.clock.monotonic())
+    return this.readIndex().finally(() => this.#extensions.end())
+  }
+
+  /** On a leader, when an earlier leader can last have renewed a lease without a log entry, in monotonic ms. */
+  get extendedAt(): number {
+    return this.#extensions.latestBefore(this.#engine.view.term, this.#components.clock.monotonic())
+  }
+
+  #send(message: Message): void {
+    const { clock, send } = this.#components
+    if (concernsExtensions(message)) {
+      const now = clock.monotonic()
+      this.#extensions.observe(this.#engine.view.configuration, now)
+      send(this.#extensions.outgoing(message, now))
+    } else send(message)
   }
 
   /**
@@ -329,6 +352,7 @@ export class Replica {
     if (message.kind === 'append') this.#leaderCommit = message.commit
     else if (message.kind === 'snapshot') this.#leaderCommit = message.meta.index
     else if (message.kind === 'heartbeat') this.#heartbeats++
+    if (concernsExtensions(message)) this.#extensions.incoming(message, this.#components.clock.monotonic())
     this.#engine.input({ kind: 'receive', message })
   }
 
@@ -353,6 +377,7 @@ export class Replica {
 
   tick(): void {
     if (this.ended !== undefined) return
+    this.#extensions.observe(this.#engine.view.configuration, this.#components.clock.monotonic())
     this.#prolongTransfer()
     this.#engine.tick()
     this.#recovery.tick()

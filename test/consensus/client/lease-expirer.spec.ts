@@ -24,6 +24,7 @@ function fixture() {
     get applied() {
       return index
     },
+    extendedAt: Number.NEGATIVE_INFINITY,
     status: () => ({ role: 'leader' }),
     onChange: () => () => {},
     follow: (_from: number, tell: typeof follower) => {

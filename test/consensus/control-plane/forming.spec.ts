@@ -125,7 +125,7 @@ describe('controlPlane.expect', () => {
     await cluster.note('first')
     cluster.wipe('c')
     for (const label of 'ab') cluster.world.cut(label, 'c')
-    const c = await cluster.start('c', ONE)
+    const c = await cluster.start('c', { ...ONE, bootstrap: [] })
     await cluster.until('c founds a group', () => c.replica?.status().role === 'leader')
     await cluster.run(c.replica!.propose(Buffer.from('own')))
     for (const label of 'ab') cluster.world.heal(label, 'c')

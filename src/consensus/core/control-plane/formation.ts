@@ -21,6 +21,8 @@ export interface FormationView {
   readonly peers: readonly FormationPeer[]
   /** False while the node may not have heard of an existing control plane yet. */
   readonly informed: boolean
+  /** The ids of the control planes that this node or a live one has seen, even if none of their nodes is visible now. */
+  readonly witnessed: readonly string[]
   /** The node neither knows nor looks for any other node, so there is nothing to wait for. */
   readonly alone: boolean
   /** The current voters of a visible control plane. */
@@ -51,7 +53,7 @@ const IDLE: FormationRecord = { phase: 'idle' }
  *
  * The candidate with the lowest peer ID proposes the lowest `expect` candidates and a random id. A founder holds one
  * proposal at a time. It confirms the proposal once all founders have accepted it, and founds the group once a majority
- * has confirmed. Any node that sees a founded group joins it instead.
+ * has confirmed. Any node that sees a founded group joins it instead, and one that hears of an absent group waits for it.
  *
  * A node runs Raft only after it has joined, so abandoning a proposal never loses data. The confirmation keeps a single
  * crash from leaving a founded group behind that the other founders have abandoned.
@@ -90,6 +92,9 @@ export class Formation {
     const isSettled = this.#groups.hasSettled(JSON.stringify(groups), now)
     if (groups.length === 1 && isSettled) return { phase: 'joined', id: groups[0]!, voters: view.votersOf(groups[0]!) }
     if (groups.length > 0) return own && IDLE
+    if (own !== undefined && view.witnessed.includes(own.id))
+      return { phase: 'joined', id: own.id, voters: own.founders }
+    if (view.witnessed.length > 0) return own && IDLE
     return own === undefined ? this.#whileIdle(view, now) : this.#whileProposed(own, view, now)
   }
 

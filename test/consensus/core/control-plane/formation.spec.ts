@@ -31,7 +31,7 @@ function decide(
   more: Partial<FormationView> = {}
 ): FormationRecord | undefined {
   const formation = new Formation({ self, expect: 3, newId: () => 'm' }, record, 0)
-  const view = { peers, informed: true, alone: false, votersOf: () => voters, ...more }
+  const view = { peers, informed: true, witnessed: [], alone: false, votersOf: () => voters, ...more }
   return formation.next(view, 0) ?? formation.next(view, now)
 }
 
