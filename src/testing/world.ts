@@ -118,6 +118,12 @@ export class World {
     this.#diskOf(label)?.restore(this.disks.get(from)!.snapshot())
   }
 
+  /** Makes the address `/memory/<name>` lead to a host's current incarnation, as a DNS record does. */
+  alias(name: string, label: string): void {
+    const { machines } = this.#environment
+    machines.set(name, machines.get(label)!)
+  }
+
   shiftClock(label: string, ms: number): void {
     this.#shifts.set(label, (this.#shifts.get(label) ?? 0) + ms)
     this.#hostsByLabel.get(label)?.clock?.shift(ms)

@@ -1,5 +1,6 @@
 /** The list of simulation scenarios. */
 
+import { acceptedWork } from './accepted-work/accepted-work.ts'
 import { atLeastOnce, atLeastOnceInTime } from './at-least-once.ts'
 import { atMostOnce } from './at-most-once.ts'
 import { causal } from './causal.ts'
@@ -135,7 +136,8 @@ const claims: readonly Scenario[] = [
   ...slowLinks,
   lateBroadcasts,
   resumption,
-  senderOutage
+  senderOutage,
+  acceptedWork
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]

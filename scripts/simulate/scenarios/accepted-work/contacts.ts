@@ -1,0 +1,87 @@
+/** Works out from `node.peers()` which processes are in contact, and so what each could have known. */
+
+import type { Plan } from './plan.ts'
+import type { Process } from './process.ts'
+
+/** A little below `limits.resumeTimeout`, because contacts are sampled. */
+const ABSENCE_MS = 55_000
+/** The time for news to reach every process that is in contact. */
+export const SPREAD_MS = 3_000
+
+interface Contact {
+  since: number
+  /** The last sample that found the two in contact. */
+  until: number
+}
+
+export class Contacts {
+  readonly #plan: Plan
+  readonly #processes: readonly Process[]
+  readonly #now: () => number
+  readonly #contacts = new Map<Process, Map<Process, Contact>>()
+  /** The processes that have had a reason to take their peers for the mesh. */
+  readonly #reached = new Set<Process>()
+  /** For each awake process, those that are connected to it by some path, including itself. */
+  #circles = new Map<Process, Set<Process>>()
+  #sampledAt = 0
+
+  constructor(plan: Plan, processes: readonly Process[], now: () => number) {
+    this.#plan = plan
+    this.#processes = processes
+    this.#now = now
+  }
+
+  sample(): void {
+    const now = this.#now()
+    const awake = this.#processes.filter((process) => process.stoppedAt > now && !process.isAsleep)
+    const circles = new Map(awake.map((process) => [process, new Set([process])]))
+    const lists = new Map(awake.map((process) => [process, process.node.peers().map(({ peerId }) => peerId)]))
+    for (const a of awake) {
+      for (const b of awake) {
+        if (!lists.get(a)!.includes(b.peer) || !lists.get(b)!.includes(a.peer)) continue
+        const merged = new Set([...circles.get(a)!, ...circles.get(b)!])
+        for (const member of merged) circles.set(member, merged)
+      }
+    }
+    for (const [process, circle] of circles) {
+      if ([...circle].some((member) => this.#mayFound(member, circle))) this.#reached.add(process)
+      const contacts = this.#contacts.get(process) ?? new Map<Process, Contact>()
+      this.#contacts.set(process, contacts)
+      for (const other of circle) {
+        const contact = contacts.get(other)
+        contacts.set(other, { since: contact?.until === this.#sampledAt ? contact.since : now, until: now })
+      }
+    }
+    this.#circles = circles
+    this.#sampledAt = now
+  }
+
+  /** Whether the two have been in contact for the last `ms`. */
+  areTogether(a: Process, b: Process, ms = 0): boolean {
+    return this.#circles.get(a)?.has(b) === true && this.#contacts.get(a)!.get(b)!.since <= this.#now() - ms
+  }
+
+  /**
+   * The other running processes that a call of `process` must account for: those that it has met and not yet given up,
+   * and the whole mesh while it has not reached the mesh.
+   */
+  expectedBy(process: Process): Process[] {
+    this.sample()
+    return this.#processes.filter((other) => {
+      if (other === process || other.isStopping) return false
+      if (!this.#reached.has(process)) return this.#reached.has(other) && other.isActive
+      return (this.#contacts.get(process)?.get(other)?.until ?? -ABSENCE_MS) > this.#now() - ABSENCE_MS
+    })
+  }
+
+  #mayFound(process: Process, circle: ReadonlySet<Process>): boolean {
+    if (this.#reached.has(process)) return true
+    const former = this.#processes.findLast(
+      ({ storage, stoppedAt }) => storage === process.storage && stoppedAt <= process.startedAt
+    )
+    const isSeed = this.#plan.hosts[process.host]!.bootstrap.length === 0
+    if (circle.size > 1) return isSeed || former !== undefined || this.#plan.topology === 'mutual'
+    const remembered = former === undefined ? [] : [...(this.#contacts.get(former) ?? [])]
+    return isSeed && !remembered.some(([other, { since, until }]) => other.isActive && until - since > SPREAD_MS)
+  }
+}

@@ -1,0 +1,90 @@
+/** Carries out the episodes of a plan. Every stop is graceful. */
+
+import type { SeededRandom } from '../../seeded-random.ts'
+import type { Cluster } from './cluster.ts'
+import type { Episode, Plan } from './plan.ts'
+import type { Process } from './process.ts'
+import type { Workload } from './workload.ts'
+
+export class Operator {
+  faults = 0
+  readonly #chance: SeededRandom
+  readonly #plan: Plan
+  readonly #cluster: Cluster
+  readonly #workload: Workload
+
+  constructor(chance: SeededRandom, plan: Plan, cluster: Cluster, workload: Workload) {
+    this.#chance = chance
+    this.#plan = plan
+    this.#cluster = cluster
+    this.#workload = workload
+  }
+
+  async run(): Promise<void> {
+    await this.#startAll()
+    for (const episode of this.#plan.episodes) {
+      await this.#pause(2_000, 8_000)
+      if (episode.kind === 'sleep') await this.#sleep(episode)
+      else if (episode.kind === 'deploy') await this.#deploy()
+      else await this.#coldStart()
+    }
+  }
+
+  async #startAll(): Promise<void> {
+    const spread = this.#chance.pick([10, 2_000, 12_000])
+    await Promise.all(
+      this.#plan.hosts.map(async (_, host) => {
+        await this.#cluster.world.sleep(this.#chance.between(0, spread))
+        await this.#start(host)
+      })
+    )
+  }
+
+  async #coldStart(): Promise<void> {
+    const spread = this.#chance.pick([10, 3_000])
+    await Promise.all(this.#cluster.active.map((process) => this.#pause(1, spread).then(() => this.#stop(process))))
+    await this.#startAll()
+  }
+
+  /** Replaces some or all of the awake processes. A data folder serves one process, so its host always stops first. */
+  async #deploy(): Promise<void> {
+    const chance = this.#chance
+    const all = chance.shuffled(this.#cluster.active)
+    for (const old of chance.happens(0.5) ? all : all.slice(0, 1 + chance.below(2))) {
+      const steps = [() => this.#stop(old), () => this.#start(old.host)]
+      for (const step of old.hasDisk || chance.happens(0.4) ? steps : steps.reverse()) {
+        await step()
+        await this.#pause(50, 6_000)
+      }
+    }
+  }
+
+  async #sleep({ host, ms, deploys }: Episode & { kind: 'sleep' }): Promise<void> {
+    const cluster = this.#cluster
+    const process = cluster.active.find((process) => process.host === host)!
+    this.faults++
+    await this.#workload.burst(process)
+    const wake = cluster.suspend(process, this.#chance.happens(0.5))
+    const waking = cluster.world.sleep(ms).then(() => {
+      wake()
+      return this.#workload.burst(process)
+    })
+    await Promise.all([waking, deploys && this.#pause(100, Math.min(ms, 30_000)).then(() => this.#deploy())])
+  }
+
+  async #start(host: number): Promise<void> {
+    this.faults++
+    this.#workload.launch(await this.#cluster.start(host))
+  }
+
+  async #stop(process: Process): Promise<void> {
+    this.faults++
+    await this.#workload.burst(process)
+    this.#workload.stopping(process)
+    await this.#cluster.stop(process)
+  }
+
+  #pause(least: number, most: number): Promise<void> {
+    return this.#cluster.world.sleep(this.#chance.magnitude(least, most))
+  }
+}

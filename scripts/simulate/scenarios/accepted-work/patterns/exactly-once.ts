@@ -1,0 +1,83 @@
+/**
+ * Exactly-once messages that add to a total. A message that resolved has committed. No id commits twice, even if the
+ * sender's next process repeats it. Two hosts that run side by side never keep two halves of the total.
+ */
+
+import type { Agent, Receiver } from '../../../../../src/index.ts'
+import { SPREAD_MS } from '../contacts.ts'
+import type { Process } from '../process.ts'
+import type { Pattern, Program } from '../program.ts'
+
+export class ExactlyOnce implements Pattern {
+  readonly #program: Program
+  readonly #hosts: number[]
+  readonly #isCoordinated: boolean
+  readonly #ledgers: Process[] = []
+  /** The process that committed each booking. */
+  readonly #commits = new Map<number, Process>()
+  /** The totals that have been committed, each with its storage. */
+  readonly #totals = new Set<string>()
+  /** The last booking with an `id` of each host, as the application's own database would remember it. */
+  readonly #lastOrders = new Map<number, number>()
+  /** `a b` means that `a` has committed a booking while the sender also knew of `b`. */
+  readonly #rivals = new Set<string>()
+
+  constructor(program: Program) {
+    this.#program = program
+    this.#hosts = program.drawHosts(2)
+    this.#isCoordinated = program.plan.hosts[0]!.expect !== undefined
+  }
+
+  async launch(process: Process): Promise<void> {
+    if (!this.#hosts.includes(process.host)) return
+    const program = this.#program
+    const book: Receiver = async ({ data: id }, ctx) => {
+      const total = ((await ctx.state.get('total')) ?? 0) + 1
+      await ctx.commit([{ type: 'put', key: 'total', value: total }])
+      const [earlier, storage] = [this.#commits.get(id), this.#storageOf(process)]
+      const details = { id, total, on: process.name, earlier: earlier?.name }
+      const isForgotten = earlier !== undefined && this.#storageOf(earlier) !== storage && !earlier.hasDisk
+      const isFirst = earlier === undefined || program.excuse('last-copy', isForgotten && earlier.isStopping)
+      program.must(isFirst, 'an exactly-once message commits once', details)
+      program.must(!this.#totals.has(`${storage} ${total}`), 'no commit is lost', details)
+      this.#totals.add(`${storage} ${total}`)
+      this.#commits.set(id, process)
+    }
+    const options = this.#isCoordinated ? { coordinated: true } : {}
+    await process.persist(() => process.node.agent('ledger', { receive: { book }, ...options }))
+    this.#ledgers.push(process)
+  }
+
+  async act(process: Process, client: Agent): Promise<void> {
+    const program = this.#program
+    const isNamed = program.chance.happens(0.5)
+    const repeated = isNamed && program.chance.happens(0.5) ? this.#lastOrders.get(process.host) : undefined
+    const id = repeated ?? program.nextId()
+    if (isNamed) this.#lastOrders.set(process.host, id)
+    const known = this.#ledgers.filter((ledger) => program.contacts.areTogether(process, ledger, SPREAD_MS))
+    const options = { type: 'book', delivery: 'exactly-once', ...(isNamed && { id: `order-${id}` }) } as const
+    const mayBeRefused = (isNamed && !process.hasDisk) || (this.#hosts.length > 1 && !this.#isCoordinated)
+    const send = () => client.send('ledger', id, options)
+    const { error } = await program.call(process, isNamed ? 'book with an id' : 'book', id, send, mayBeRefused)
+    if (error !== undefined) return
+    // A commit may be acknowledged before its handler resumes.
+    await process.wait(SPREAD_MS)
+    const ledger = this.#commits.get(id)
+    if (ledger === undefined) {
+      const isUnseen = this.#isCoordinated && this.#ledgers.some((one) => !one.wasActive(one.startedAt, program.now))
+      program.must(isUnseen, 'an exactly-once message that resolved has committed', { id })
+    } else if (repeated === undefined && !this.#isCoordinated) this.#checkHalves(ledger, known)
+  }
+
+  #checkHalves(ledger: Process, known: readonly Process[]): void {
+    for (const other of known.filter((one) => one !== ledger && !one.isStopping)) {
+      this.#rivals.add(`${ledger.name} ${other.name}`)
+      const details = { hosts: [ledger.name, other.name] }
+      this.#program.must(!this.#rivals.has(`${other.name} ${ledger.name}`), 'a total is not split in two', details)
+    }
+  }
+
+  #storageOf(process: Process): string {
+    return this.#isCoordinated ? 'control plane' : process.storage
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * A gossip map whose keys are each written once and deleted at most once. Writes and deletions reach every replica, and
+ * outlive the process that made them. A deleted key does not return. After `ready` a replica has the existing keys, so a
+ * default that the program fills in never replaces a setting.
+ */
+
+import type { GossipMap } from '../../../../../src/index.ts'
+import { Violation } from '../../../violation.ts'
+import { SPREAD_MS } from '../contacts.ts'
+import type { Process } from '../process.ts'
+import type { Pattern, Program } from '../program.ts'
+
+const SETTING = 'model'
+
+interface Change {
+  readonly by: Process
+  readonly at: number
+  /** When each replica was first seen to have the change. */
+  readonly seen: Map<Process, number>
+}
+
+interface Key {
+  readonly write: Change
+  deletion?: Change
+}
+
+interface Stop {
+  /** The replicas that the stopping process had to account for. */
+  readonly expected: readonly Process[]
+  /** Those of them that were ready and in contact. */
+  readonly heirs: readonly Process[]
+}
+
+export class Maps implements Pattern {
+  readonly #program: Program
+  readonly #replicas = new Map<Process, GossipMap>()
+  readonly #ready = new Set<Process>()
+  readonly #keys = new Map<string, Key>()
+  readonly #stops = new Map<Process, Stop>()
+
+  constructor(program: Program) {
+    this.#program = program
+  }
+
+  async launch(process: Process): Promise<void> {
+    const open = (): GossipMap => process.node.gossip.map('settings')
+    this.#replicas.set(process, open())
+    await process.persist(() => open().ready)
+    if (process.isStopping) return
+    const map = open()
+    this.#program.note(`the map of ${process.name} is ready with ${map.size} keys`)
+    this.#replicas.set(process, map)
+    this.#checkReady(process, map)
+    this.#ready.add(process)
+    if (!map.has(SETTING)) map.set(SETTING, 'default')
+  }
+
+  #checkReady(process: Process, map: GossipMap): void {
+    const program = this.#program
+    for (const holder of program.contacts.expectedBy(process).filter(({ isActive }) => isActive)) {
+      const details = { on: process.name, holder: holder.name }
+      for (const [key, { write, deletion }] of this.#keys) {
+        const isOld = this.#ready.has(holder) && (write.seen.get(holder) ?? Infinity) < process.startedAt - SPREAD_MS
+        if (isOld && deletion === undefined && !holder.sleptBetween(write.at, write.at + SPREAD_MS))
+          program.must(map.has(key), 'a ready map has the existing keys', { key, ...details })
+      }
+    }
+  }
+
+  async act(process: Process): Promise<void> {
+    const program = this.#program
+    const map = this.#replicas.get(process)!
+    const change: Change = { by: process, at: program.now, seen: new Map([[process, program.now]]) }
+    const present = [...this.#keys].filter(([key, { deletion }]) => !deletion && key !== SETTING && map.has(key))
+    const id = program.nextId()
+    const isDeletion = present.length > 0 && program.chance.happens(0.4)
+    const isSetting = this.#ready.has(process) && !this.#keys.has(SETTING)
+    const key = isDeletion ? program.chance.pick(present)[0] : isSetting ? SETTING : `key-${id}`
+    await program.call(process, `${isDeletion ? 'delete' : 'set'} ${key}`, id, async () => {
+      if (isDeletion) {
+        map.delete(key)
+        this.#keys.get(key)!.deletion = change
+      } else {
+        map.set(key, id)
+        this.#keys.set(key, { write: change })
+      }
+      if (program.chance.happens(0.3)) await map.flush()
+    })
+  }
+
+  sample(): void {
+    const program = this.#program
+    for (const [process, map] of this.#replicas) {
+      if (!process.isActive) continue
+      for (const [key, { write, deletion }] of this.#keys) {
+        const isPresent = key === SETTING ? typeof map.get(key) === 'number' : map.has(key)
+        const change = isPresent ? write : write.seen.has(process) ? deletion : undefined
+        if (change !== undefined && !change.seen.has(process)) change.seen.set(process, program.now)
+        if (isPresent && deletion?.seen.has(process))
+          program.must(false, 'a deleted key does not return', { key, on: process.name })
+      }
+    }
+  }
+
+  stopping(process: Process): void {
+    const { contacts } = this.#program
+    const expected = contacts.expectedBy(process)
+    const heirs = expected.filter((other) => this.#ready.has(other) && contacts.areTogether(process, other))
+    this.#stops.set(process, { expected, heirs })
+  }
+
+  *missing(): Iterable<Violation> {
+    for (const [key, { write, deletion }] of this.#keys) {
+      const change = deletion ?? write
+      const values = [...this.#replicas].flatMap(([{ isActive }, map]) => (isActive ? [map.get(key)] : []))
+      const details = { key, by: change.by.name, at: change.at, values }
+      if (new Set(values).size > 1) yield new Violation('the replicas of a map agree', details)
+      const hasEffect = deletion === undefined ? typeof values[0] === 'number' : values[0] === undefined
+      // `#checkReady` has judged each default, and one that is concurrent with the setting may win.
+      if (hasEffect || values[0] === 'default' || this.#isExcused(change)) continue
+      yield new Violation(deletion === undefined ? 'a write is not lost' : 'a deleted key does not return', details)
+    }
+  }
+
+  #isExcused({ by, at, seen }: Change): boolean {
+    const program = this.#program
+    if (program.excuse('abandoned', (by.abandoned.mapWrites ?? 0) > 0)) return true
+    const stays = (other: Process, after: Process): boolean => other.stoppingAt > after.stoppedAt + SPREAD_MS
+    const expected = this.#stops.get(by)?.expected ?? []
+    const hadWrite = seen.size > 1 || expected.some((other) => !stays(other, by))
+    if (!hadWrite && expected.some((other) => other.stoppingAt === Infinity && other.startedAt < at)) return false
+    const wasLast = ([process, { heirs }]: [Process, Stop]): boolean =>
+      process.stoppedAt >= at && !heirs.some((heir) => heir.stoppingAt > process.stoppedAt)
+    return program.excuse('last-copy', [...this.#stops].some(wasLast))
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * A daily quota for each user, shared by all nodes. No user gets more than the quota. A new user gets at least half of
+ * it, after any deployment and however many other users there are.
+ */
+
+import type { Process } from '../process.ts'
+import type { Pattern, Program } from '../program.ts'
+
+const CAPACITY = 20
+const QUOTA = { capacity: CAPACITY, refillRate: CAPACITY / 86_400 }
+const USERS = ['ada', 'bob']
+/** More than the keys that a limit tracks one by one. */
+const CROWD = 10_001
+
+export class RateLimits implements Pattern {
+  readonly #program: Program
+  /** The processes whose limit has been ready. */
+  readonly #members: Process[] = []
+  readonly #granted = new Map<string, number>()
+  /** How often the quota has had to start afresh. */
+  #foundings = 0
+
+  constructor(program: Program) {
+    this.#program = program
+  }
+
+  async launch(process: Process): Promise<void> {
+    const { contacts } = this.#program
+    await process.persist(() => process.node.rateLimits.create('daily', { ...QUOTA, distributed: true }).ready)
+    if (process.isStopping) return
+    const isFounder = !contacts.expectedBy(process).some((other) => this.#members.includes(other) && other.isActive)
+    this.#program.note(`the limit of ${process.name} is ready${isFounder ? ', with no other member' : ''}`)
+    if (isFounder) this.#foundings++
+    this.#members.push(process)
+  }
+
+  async act(process: Process): Promise<void> {
+    const program = this.#program
+    const key = program.chance.pick(USERS)
+    const granted = await this.#acquire(process, key, 1 + program.chance.below(CAPACITY / 2))
+    const total = (this.#granted.get(key) ?? 0) + granted
+    this.#granted.set(key, total)
+    // The documented bound lets each node store one token, and the refill of a run is less than one.
+    const quota = CAPACITY + program.plan.hosts.length
+    if (total <= quota) return
+    const absences = program.processes.flatMap(({ sleeps }) =>
+      sleeps.filter(({ from }) => from < program.now - 600_000)
+    )
+    const isExcused =
+      program.excuse('last-copy', total <= quota * this.#foundings) ||
+      program.excuse('long-absence', total <= quota * (this.#foundings + absences.length))
+    program.must(isExcused, 'a quota is not exceeded', { key, total, foundings: this.#foundings })
+  }
+
+  async probe(process: Process): Promise<void> {
+    const program = this.#program
+    const granted = await this.#acquire(process, 'newcomer', CAPACITY)
+    program.must(granted >= CAPACITY / 2, 'a new user gets a quota', { on: process.name, granted })
+    if (!program.chance.happens(0.1)) return
+    const { rateLimits } = process.node
+    rateLimits.create('local', QUOTA)
+    await program.call(process, 'acquire for a crowd', program.nextId(), async () => {
+      for (let user = 0; user < CROWD; user++) {
+        const { granted } = await rateLimits.acquire('local', 1, { key: `user-${user}` })
+        program.must(granted, 'a new user gets a quota', { user })
+      }
+    })
+  }
+
+  /** Takes tokens one by one until it is refused, and resolves with their number. */
+  async #acquire(process: Process, key: string, most: number): Promise<number> {
+    const program = this.#program
+    let granted = 0
+    await program.call(process, `acquire ${most} for ${key}`, program.nextId(), async () => {
+      while (granted < most && (await process.node.rateLimits.acquire('daily', 1, { key })).granted) granted++
+    })
+    program.note(`${key} got ${granted} on ${process.name}`)
+    return granted
+  }
+}

@@ -1,0 +1,70 @@
+/** Rumours. One that resolved reaches every listener once, even if its origin stops. An expired one does not return. */
+
+import { Violation } from '../../../violation.ts'
+import type { Process } from '../process.ts'
+import type { Pattern, Program } from '../program.ts'
+
+/** The default `ttl`. */
+const TTL_MS = 30_000
+/** How long a listener must stay to be owed a rumour. */
+const ARRIVAL_MS = 10_000
+
+interface Spread {
+  readonly origin: Process
+  readonly at: number
+  readonly heard: Set<Process>
+  /** The listeners that the origin had to account for. Empty until the call has resolved. */
+  audience: readonly Process[]
+  resolvedAt: number
+}
+
+export class Rumours implements Pattern {
+  readonly #program: Program
+  readonly #spreads = new Map<number, Spread>()
+
+  constructor(program: Program) {
+    this.#program = program
+  }
+
+  async launch(process: Process): Promise<void> {
+    void this.#listen(process)
+  }
+
+  async #listen(process: Process): Promise<void> {
+    const program = this.#program
+    for await (const { message } of process.node.gossip.listen('news')) {
+      const { heard, resolvedAt, origin } = this.#spreads.get(message.data)!
+      const details = { id: message.data, on: process.name, resolvedAt }
+      const isLate = program.now > resolvedAt + TTL_MS + ARRIVAL_MS && origin !== process
+      // Data that was sent in time waits in the socket of a suspended process.
+      const wasHeld = isLate && program.excuse('asleep', process.sleptBetween(resolvedAt, program.now))
+      program.must(!heard.has(process), 'a rumour is heard once', details)
+      program.must(!isLate || wasHeld, 'an expired rumour does not return', details)
+      heard.add(process)
+    }
+  }
+
+  async act(origin: Process): Promise<void> {
+    const program = this.#program
+    const id = program.nextId()
+    const spread: Spread = { origin, at: program.now, heard: new Set(), audience: [], resolvedAt: Infinity }
+    this.#spreads.set(id, spread)
+    const { error } = await program.call(origin, 'spread', id, () => origin.node.gossip.spread('news', id))
+    if (error !== undefined) return
+    spread.resolvedAt = program.now
+    spread.audience = program.contacts.expectedBy(origin)
+  }
+
+  *missing(): Iterable<Violation> {
+    const program = this.#program
+    for (const [id, { origin, at, resolvedAt, heard, audience }] of this.#spreads) {
+      for (const listener of audience) {
+        const end = resolvedAt + ARRIVAL_MS
+        if (heard.has(listener) || listener.stoppingAt < end) continue
+        if (program.excuse('abandoned', (origin.abandoned.rumours ?? 0) > 0)) continue
+        if (program.excuse('asleep', listener.sleptBetween(at, end) || origin.sleptBetween(at, end))) continue
+        yield new Violation('a rumour reaches every listener', { id, origin: origin.name, listener: listener.name })
+      }
+    }
+  }
+}

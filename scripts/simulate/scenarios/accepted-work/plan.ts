@@ -1,0 +1,51 @@
+/** Draws the hosts of a run, their bootstrap lists and what happens to them. */
+
+import type { SeededRandom } from '../../seeded-random.ts'
+
+export interface HostPlan {
+  readonly hasDisk: boolean
+  /** The indexes of the hosts in its fixed bootstrap list. */
+  readonly bootstrap: readonly number[]
+  /** The number of voters that it expects, if it is a candidate for the control plane. */
+  readonly expect: number | undefined
+}
+
+/** `deploy` replaces processes one by one, and `cold-start` stops them all before it starts any. */
+export type Episode =
+  | { readonly kind: 'deploy' | 'cold-start' }
+  | { readonly kind: 'sleep'; readonly host: number; readonly ms: number; readonly deploys: boolean }
+
+export interface Plan {
+  readonly topology: 'seed' | 'chain' | 'mutual'
+  readonly hosts: readonly HostPlan[]
+  readonly episodes: readonly Episode[]
+}
+
+export function drawPlan(chance: SeededRandom, needsVoters: boolean): Plan {
+  const indexes = [...Array(chance.pick([3, 3, 3, 4, 4, 5])).keys()]
+  const topology = chance.pick(['seed', 'chain', 'mutual'] as const)
+  const diskShare = chance.pick([0, 0.5, 1])
+  // With two candidates for one seat, the second must stand by.
+  const [candidates, expect] = needsVoters ? chance.pick([[1, 1] as const, [2, 1] as const, [3, 3] as const]) : [0, 0]
+  const hosts = indexes.map((host): HostPlan => {
+    const hasDisk = host < candidates || chance.happens(diskShare)
+    const lists = {
+      seed: host === 0 ? [] : [0],
+      chain: host === 0 ? [] : [host - 1],
+      mutual: indexes.filter((other) => other !== host || hasDisk)
+    }
+    return { hasDisk, bootstrap: lists[topology], expect: host < candidates ? expect : undefined }
+  })
+  const episodes = Array.from({ length: 1 + chance.below(2) }, (): Episode => {
+    const kind = chance.pick(['deploy', 'deploy', 'cold-start', 'sleep', 'sleep'] as const)
+    if (kind !== 'sleep') return { kind }
+    return { kind, host: chance.pick(indexes), ms: drawSleep(chance), deploys: chance.happens(0.6) }
+  })
+  return { topology, hosts, episodes }
+}
+
+/** The ranges lie on either side of the timeouts of 5 s, 60 s and 10 minutes. Long sleeps are costly, and so rare. */
+function drawSleep(chance: SeededRandom): number {
+  if (chance.happens(0.7)) return chance.magnitude(2_000, 40_000)
+  return chance.happens(0.92) ? chance.between(60_000, 120_000) : chance.between(120_000, 720_000)
+}

@@ -1,0 +1,131 @@
+/** Makes the calls of a program while the operator works, and checks the outcome once the mesh is calm. */
+
+import type { Agent } from '../../../../src/index.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
+import { Violation } from '../../violation.ts'
+import type { Cluster } from './cluster.ts'
+import type { Process } from './process.ts'
+import type { Pattern, Program } from './program.ts'
+
+const TICK_MS = 250
+/** Calls are frequent for this long after each start, stop or waking, and rare otherwise. */
+const BUSY_MS = 10_000
+/** How long all processes are in contact before the mesh counts as calm. */
+const CALM_MS = 6_000
+/** The time for the mesh to recover, and for each later step. */
+const SETTLE_LIMIT_MS = 120_000
+
+export class Workload {
+  readonly #sim: SimulationRun
+  readonly #cluster: Cluster
+  readonly #program: Program
+  readonly #patterns: readonly Pattern[]
+  readonly #clients = new Map<Process, Agent>()
+  /** The processes that have finished their start-up. */
+  readonly #launched = new Set<Process>()
+  #busyUntil = 0
+
+  constructor(sim: SimulationRun, cluster: Cluster, program: Program, patterns: readonly Pattern[]) {
+    this.#sim = sim
+    this.#cluster = cluster
+    this.#program = program
+    this.#patterns = patterns
+  }
+
+  /** The program makes calls as soon as it has an agent. It does not wait for `node.ready()`. */
+  launch(process: Process): void {
+    const launches = this.#patterns.map((pattern) => pattern.launch(process))
+    const client = process.node.agent('client').then((agent) => {
+      this.#clients.set(process, agent)
+      return this.burst(process)
+    })
+    this.#background(Promise.all([client, ...launches]).then(() => this.#launched.add(process)))
+  }
+
+  /** Makes a few calls at once, as happens just after a start or just before a stop. */
+  async burst(process: Process): Promise<void> {
+    const { chance } = this.#sim
+    this.#busyUntil = this.#cluster.now + BUSY_MS
+    for (const pattern of this.#patterns) if (chance.happens(0.5)) this.#act(pattern, process)
+    if (chance.happens(0.5)) await this.#cluster.world.sleep(chance.magnitude(1, 500))
+  }
+
+  stopping(process: Process): void {
+    this.#sample()
+    for (const pattern of this.#patterns) pattern.stopping?.(process)
+  }
+
+  async runDuring(episodes: Promise<void>): Promise<void> {
+    const [{ chance }, cluster] = [this.#sim, this.#cluster]
+    let isOver = false
+    this.#background(episodes.then(() => (isOver = true)))
+    while (!isOver) {
+      await this.#tick()
+      const { active, now } = cluster
+      if (active.length > 0 && chance.happens(now < this.#busyUntil ? 0.8 : 0.05))
+        this.#act(chance.pick(this.#patterns), chance.pick(active))
+    }
+    await this.#settle(() => this.#unrecovered())
+    await this.#settle(() => this.#unsettled())
+    await this.#probe()
+    await this.#settle(() => this.#patterns.flatMap((pattern) => [...(pattern.missing?.() ?? [])]))
+    await Promise.all(cluster.active.map(({ node }) => node.stop({ drain: false })))
+  }
+
+  async #probe(): Promise<void> {
+    const { active } = this.#cluster
+    this.#cluster.note('the mesh is calm')
+    this.#program.isCalm = true
+    for (const pattern of this.#patterns) {
+      for (const process of active) this.#act(pattern, process)
+      const prober = this.#sim.chance.pick(active)
+      this.#background(pattern.probe?.(prober, this.#clients.get(prober)!))
+    }
+    await this.#settle(() => this.#unsettled())
+  }
+
+  *#unrecovered(): Iterable<Violation> {
+    const { active, contacts } = this.#cluster
+    for (const process of active) {
+      const apart = active.filter((other) => !contacts.areTogether(process, other, CALM_MS)).map(({ name }) => name)
+      if (apart.length > 0) yield new Violation('the processes form one mesh', { process: process.name, apart })
+      if (!this.#launched.has(process)) yield new Violation('every start-up ends', { process: process.name })
+    }
+  }
+
+  *#unsettled(): Iterable<Violation> {
+    const { pending } = this.#program
+    if (pending.size > 0) yield new Violation('every call settles', { pending: [...pending] })
+  }
+
+  /** Lets time pass until nothing is missing. */
+  async #settle(missing: () => Iterable<Violation>): Promise<void> {
+    const end = this.#cluster.now + SETTLE_LIMIT_MS
+    for (;;) {
+      await this.#tick()
+      const [violation] = missing()
+      if (violation === undefined) return
+      if (this.#cluster.now > end) this.#sim.violation ??= violation
+    }
+  }
+
+  async #tick(): Promise<void> {
+    await this.#cluster.world.sleep(TICK_MS)
+    this.#sample()
+    if (this.#sim.violation !== undefined) throw this.#sim.violation
+  }
+
+  #sample(): void {
+    this.#cluster.contacts.sample()
+    for (const pattern of this.#patterns) pattern.sample?.()
+  }
+
+  #act(pattern: Pattern, process: Process): void {
+    const client = this.#clients.get(process)
+    if (client !== undefined && process.isActive) this.#background(pattern.act(process, client))
+  }
+
+  #background(work: Promise<unknown> | undefined): void {
+    work?.catch((error: unknown) => this.#program.must(false, 'the program does not throw', { error }))
+  }
+}
