@@ -60,5 +60,10 @@ export const NEW_RECORDS_PER_MEMBER = 2
 /** Rate limit on a peer's own records. A peer that a full view has declined repeats its record after each digest. */
 export const OWN_RECORDS = { burst: 64, perSecond: 8 } as const
 
+/** The entry of a node that has not joined, and has met another such node. */
+export const FOUNDING_ENTRY = 'founding'
+/** Bootstrap addresses that count when nodes found a mesh. The entry then stays below `MAX_VALUE_BYTES`. */
+export const MAX_FOUNDING_ADDRESSES = 64
+
 /** Domain separation prefix for record signatures. */
 export const RECORD_SIGNATURE_DOMAIN = 'phoenix-member-record:1:'

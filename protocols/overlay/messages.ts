@@ -5,6 +5,7 @@ import {
   MAX_DELTA_ENTRIES,
   MAX_DELTA_ITEMS,
   MAX_DIGEST_ITEMS,
+  MAX_FOUNDING_ADDRESSES,
   MAX_KEY_BYTES,
   MAX_PEER_BYTES,
   MAX_REFUTATION
@@ -70,6 +71,36 @@ const DELTA_ITEM = f.struct({
 
 export type DeltaItem = f.Infer<typeof DELTA_ITEM>
 
+/** Whether a node has joined the mesh. */
+export type Standing = 'joining' | 'joined'
+
+const DELTA = {
+  /** Ends the answer to a digest. */
+  last: f.flag,
+  items: f.array(DELTA_ITEM, MAX_DELTA_ITEMS)
+}
+const plainDelta = f.struct(DELTA)
+const finalDelta = f.struct({ ...DELTA, standing: f.indexed<Standing>(['joining', 'joined']) })
+
+/** `standing` ends an answer that brings the receiver up to date with the sender's whole view. */
+const DELTA_FRAME: f.Field<f.Shape<typeof DELTA> & { standing?: Standing }> = {
+  decode: (items) => (Array.isArray(items) && items.length === 3 ? finalDelta : plainDelta).decode(items),
+  encode: ({ last, items, standing }) =>
+    standing === undefined ? plainDelta.encode({ last, items }) : finalDelta.encode({ last, items, standing })
+}
+
+const FOUNDING = f.struct({
+  /** The peers at the node's bootstrap addresses, once it has reached them all. */
+  awaits: f.orNil(f.list(peer, MAX_FOUNDING_ADDRESSES)),
+  /** The hash of a bootstrap address, and the peer that it has led to. */
+  leads: f.list(f.tuple(f.count, peer), MAX_FOUNDING_ADDRESSES)
+})
+
+export type Founding = f.Infer<typeof FOUNDING>
+
+/** The value of the founding entry. An invalid one counts as absent. */
+export const FOUNDING_VALUE = f.lenient(FOUNDING)
+
 export const FRAMES = {
   /** Lists the sender's versions and requests anything newer. */
   digest: f.struct({
@@ -89,11 +120,7 @@ export const FRAMES = {
     /** The time until the next heartbeat, in ms. */
     next: f.count
   }),
-  delta: f.struct({
-    /** Ends the answer to a digest. */
-    last: f.flag,
-    items: f.array(DELTA_ITEM, MAX_DELTA_ITEMS)
-  }),
+  delta: DELTA_FRAME,
   /** Acknowledges the receiver's own changes up to a version. */
   ack: f.struct({
     incarnation: f.count,

@@ -13,6 +13,7 @@ interface Config {
   zone: string | undefined
   bootstrap: readonly string[]
   bootstrapFile: string | undefined
+  libp2p?: { peerDiscovery?: readonly unknown[] | undefined } | undefined
   /** Only `'auto'` limits the size of the full mesh. */
   overlay: 'auto' | object
   limits: Limits
@@ -36,6 +37,7 @@ export function createMembership(config: Config, { host, links, clock, rng, emit
     report: (error) => emit({ kind: 'bootstrap-failed', code: error.code, message: error.message }),
     options: {
       bootstrap: file === undefined ? bootstrap : async () => [...bootstrap, ...(await bootstrapFile(file)())],
+      hasDiscovery: (config.libp2p?.peerDiscovery?.length ?? 0) > 0,
       failureTimeout: limits.failureTimeout,
       maxMembers: limits.members,
       fullMeshLimit: config.overlay === 'auto' ? limits.fullMesh : limits.members

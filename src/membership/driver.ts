@@ -4,11 +4,12 @@ import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Bound } from '../base/core/round-trip.ts'
 import { type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
-import { DIAL_TIMED_OUT, incompatibilityOf } from '../network/errors.ts'
-import type { BootstrapSource } from './bootstrap.ts'
+import { DIAL_TIMED_OUT, DIALLED_SELF, incompatibilityOf } from '../network/errors.ts'
+import { type BootstrapSource, isOwnName } from './bootstrap.ts'
 import type { AnnouncementTracker } from './core/announcement-tracker.ts'
 import { peerOf } from './core/dial-scheduler.ts'
-import type { MembershipEffect, MembershipInput } from './core/effects.ts'
+import type { JoinPlan, MembershipEffect, MembershipInput } from './core/effects.ts'
+import { GRACE_MS } from './core/join/join-state.ts'
 import { MembershipMachine } from './core/machine.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './core/options.ts'
 import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
@@ -22,6 +23,8 @@ import { Waiters } from './waiters.ts'
 const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
 const JOIN_TIMEOUT_MS = 5_000
+const JOIN_ADVICE =
+  'Start or connect a node at one of its bootstrap addresses. To found a new mesh, start every listed node, or start one without `bootstrap`.'
 
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
 export class MembershipDriver implements Membership, Pinning, Distances {
@@ -31,10 +34,14 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   onOutranked: () => void = () => {}
   /** Called after each sample of the round trip to a peer. */
   onMeasured: (peer: string) => void = () => {}
+  /** The peers from earlier runs. Set it before `start`. */
+  remembered: JoinPlan['remembered'] = []
   readonly #init: MembershipInit
   readonly #machine: MembershipMachine
   readonly #links: OverlayLinks
   readonly #waiters = new Waiters()
+  /** Apart from `#waiters`, because an isolated node may have many, and only the join concerns them. */
+  readonly #joinWaiters = new Waiters()
   readonly #listeners = new Set<(event: MembershipEvent) => void>()
   readonly #bootstrap: BootstrapSource
   readonly #diagnostics: JoinDiagnostics
@@ -43,6 +50,12 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   readonly #signer: RecordSigner
   readonly #options: MembershipOptions
   readonly #leaveTimeout: number
+  readonly #sources: Omit<JoinPlan, 'remembered'>
+  /** Becomes true only after the listeners have seen the view that the node joins with. */
+  #isJoined = false
+  #isResolving = false
+  /** Monotonic ms. */
+  #startedAt = 0
   #running = false
   /** Incremented at each start and stop, so that the results of earlier asynchronous work are ignored. */
   #generation = 0
@@ -57,12 +70,19 @@ export class MembershipDriver implements Membership, Pinning, Distances {
 
   constructor(init: MembershipInit) {
     const { host, self, clock, rng, options = {} } = init
-    const { bootstrap = [], recordLifetime = RECORD_LIFETIME_MS, leaveTimeout = LEAVE_TIMEOUT_MS, ...rest } = options
+    const {
+      bootstrap = [],
+      hasDiscovery = false,
+      recordLifetime = RECORD_LIFETIME_MS,
+      leaveTimeout = LEAVE_TIMEOUT_MS,
+      ...rest
+    } = options
     this.#init = init
     this.#diagnostics = new JoinDiagnostics(host)
     this.#options = withDefaults(rest)
     this.#leaveTimeout = leaveTimeout
     this.#bootstrap = typeof bootstrap === 'function' ? bootstrap : async () => bootstrap
+    this.#sources = { hasBootstrap: typeof bootstrap === 'function' || bootstrap.length > 0, hasDiscovery }
     this.#signer = new RecordSigner(host, clock, recordLifetime, (signed) => this.#handle({ kind: 'record', signed }))
     const record = { peer: host.peer, ...self, addresses: [], incarnation: Math.floor(clock.now()), expires: 0 }
     this.#machine = new MembershipMachine(record, rest, () => rng.random())
@@ -184,27 +204,30 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   }
 
   get isJoined(): boolean {
-    const { bootstrap = [] } = this.#init.options ?? {}
-    return (typeof bootstrap !== 'function' && bootstrap.length === 0) || this.#machine.announced.exchanged > 0
+    return this.#isJoined
   }
 
   whenJoined({ timeout = JOIN_TIMEOUT_MS, signal }: WaitBounds = {}): Promise<void> | undefined {
-    if (this.isJoined) return undefined
+    if (this.#isJoined) return undefined
     const waiting = new AbortController()
-    const late = (): MeshError =>
-      new MeshError('ERR_NOT_JOINED', ['The node has not joined the mesh.', ...this.joinStatus().attempts].join(' '))
-    const joined = this.#waiters.until(() => this.isJoined, { signal: waiting.signal })
+    const joined = this.#joinWaiters.until(() => this.#isJoined, { signal: waiting.signal })
     const bounds = { signal, timeout: Number.isFinite(timeout) ? timeout : undefined }
-    return withDeadline(joined, this.#init.clock, bounds, late).finally(() => waiting.abort())
+    return withDeadline(joined, this.#init.clock, bounds, () => this.notJoined()).finally(() => waiting.abort())
   }
 
-  /** Like `joined`, but rejects with `ERR_INCOMPATIBLE` if the only mesh within reach has another protocol level. */
+  notJoined(): MeshError {
+    const { attempts } = this.joinStatus()
+    const message = ['This node has not joined the mesh, or has lost its peers.', ...attempts, JOIN_ADVICE].join(' ')
+    return new MeshError('ERR_NOT_JOINED', message, { details: { attempts } })
+  }
+
+  /** Like `joined`, but also waits for `isJoined` unless `peers` is 0. Rejects with `ERR_INCOMPATIBLE` if the only mesh within reach has another protocol level. */
   async joinedOrRefused(peers: number, options?: WaitOptions): Promise<void> {
     let found: ReturnType<JoinDiagnostics['incompatibility']>
     await this.#waiters.until(() => {
       const { exchanged } = this.#machine.announced
       if (exchanged === 0 && peers > 0) found = this.#diagnostics.incompatibility(this.self.addresses)
-      return exchanged >= peers || found !== undefined
+      return peers === 0 || (exchanged >= peers && this.#isJoined) || found !== undefined
     }, options)
     if (found === undefined) return
     const { target, refusal } = found
@@ -221,16 +244,20 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   /** The number of peers that `joined` counts, and sentences that say what was tried to reach more. */
   joinStatus(): { peers: number; attempts: string[] } {
     const { host } = this.#init
-    const attempts = this.#diagnostics.explain(this.self.addresses, [...this.members()], (peer) =>
-      host.isConnected(peer)
+    const attempts = this.#diagnostics.explain(
+      this.self.addresses,
+      [...this.members()],
+      (peer) => host.isConnected(peer),
+      this.#isJoined
     )
     return { peers: this.#machine.announced.exchanged, attempts }
   }
 
-  /** The configured bootstrap addresses, if one of them leads to a peer that has exchanged views with this node. */
+  /** The configured bootstrap addresses, if this node has joined and has exchanged views with the peer at one of them. */
   joinedThrough(): string[] | undefined {
     const { targets } = this.#diagnostics
-    const isJoined = targets?.keys().some((target) => this.hasExchanged(this.#diagnostics.peerAt(target)))
+    const isJoined =
+      this.#isJoined && targets?.keys().some((target) => this.hasExchanged(this.#diagnostics.peerAt(target)))
     return isJoined ? [...targets!.values()] : undefined
   }
 
@@ -244,10 +271,13 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     if (this.#running) return
     this.#running = true
     this.#waiters.open()
+    this.#joinWaiters.open()
     const generation = ++this.#generation
     const { clock, host } = this.#init
     // Time spent stopped does not count as silence of any peer.
     if (this.#started) this.#handle({ kind: 'tick', lag: clock.monotonic() - this.#stoppedAt })
+    else this.#handle({ kind: 'plan', plan: { ...this.#sources, remembered: this.remembered } })
+    this.#startedAt = clock.monotonic()
     const former = this.#started ? this.self.incarnation + 1 : this.self.incarnation
     await this.#signer.sign(this.#machine.self, Math.max(former, Math.floor(clock.now())))
     if (generation !== this.#generation) return
@@ -270,7 +300,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#signer.stop()
     this.#rejoining?.abort()
     for (const peer of this.#machine.contacts()) this.#handle({ kind: 'disconnected', peer })
-    this.#waiters.close(new MeshError('ERR_STOPPED', 'The node was stopped.'))
+    const stopped = new MeshError('ERR_STOPPED', 'The node was stopped.')
+    this.#waiters.close(stopped)
+    this.#joinWaiters.close(stopped)
   }
 
   /** Call these from `Host.onConnect` and `Host.onDisconnect`. */
@@ -297,7 +329,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
 
   #handle(input: MembershipInput): void {
     const effects: MembershipEffect[] = []
+    this.#machine.wallClock = this.#init.clock.now()
     this.#machine.handle(input, this.#init.clock.monotonic(), effects)
+    this.#isJoined &&= this.#machine.isJoined
     for (const effect of effects) this.#perform(effect)
   }
 
@@ -314,6 +348,11 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         this.#init.clock.endOfIteration(() => this.#handle({ kind: 'flush' }))
         break
       case 'progress':
+        this.#recheckWaiters()
+        break
+      case 'joined':
+        this.#isJoined = this.#machine.isJoined
+        this.#joinWaiters.recheck()
         this.#recheckWaiters()
         break
       case 'measured':
@@ -423,6 +462,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#diagnostics.record(target, { reason, refusal: incompatibilityOf(cause) })
     const source = this.#diagnostics.targets?.get(target)
     if (source === undefined) return
+    // A load balancer may lead to this node once and to another the next time, so the first results do not count.
+    if (reason.includes(DIALLED_SELF) && this.#init.clock.monotonic() - this.#startedAt >= GRACE_MS)
+      this.#handle({ kind: 'own-address', target })
     // A name with many hosts often lists some that are down. That matters only to an isolated node.
     if (source !== target && this.#machine.announced.exchanged > 0) return
     this.#report(new MeshError('ERR_BOOTSTRAP', `cannot reach ${target}: ${reason}`, { cause, details: { target } }))
@@ -450,7 +492,15 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     if (generation !== this.#generation) return
     this.#diagnostics.targets = targets
     this.#diagnostics.sourceError = error?.message
-    this.#handle({ kind: 'bootstrap', addresses: [...targets.keys()] })
+    this.#handle({ kind: 'bootstrap', addresses: [...targets.keys()], sources: targets })
+    if (!this.#isJoined && !this.#isResolving) await this.#findOwnNames([...targets.keys()])
+  }
+
+  async #findOwnNames(targets: readonly string[]): Promise<void> {
+    this.#isResolving = true
+    const areOwn = await Promise.all(targets.map((target) => isOwnName(target, this.self.addresses)))
+    this.#isResolving = false
+    for (const [i, target] of targets.entries()) if (areOwn[i]) this.#handle({ kind: 'own-address', target })
   }
 
   #report(error: MeshError): void {

@@ -3,6 +3,7 @@
 import type { MeshError } from '../../protocols/errors.ts'
 import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { Host } from '../base/ports.ts'
+import { isOwnAddress } from './core/join/bootstrap-list.ts'
 import type { Member } from './core/types.ts'
 
 const MAX_OUTCOMES = 1_024
@@ -40,7 +41,7 @@ export class JoinDiagnostics {
   incompatibility(own: readonly string[]): { target: string; refusal: MeshError } | undefined {
     let found: { target: string; refusal: MeshError } | undefined
     for (const target of this.targets?.keys() ?? []) {
-      if (isOwn(target, own)) continue
+      if (isOwnAddress(target, own)) continue
       const outcome = this.#outcomes.get(target)
       const refusal = this.#levelRefusalAt(target)
       if (refusal !== undefined) found ??= { target, refusal }
@@ -55,30 +56,36 @@ export class JoinDiagnostics {
   }
 
   /** Returns one sentence for each bootstrap target and each member that could not be dialled. */
-  explain(own: readonly string[], members: readonly Member[], isConnected: (peer: string) => boolean): string[] {
+  explain(
+    own: readonly string[],
+    members: readonly Member[],
+    isConnected: (peer: string) => boolean,
+    isJoined = true
+  ): string[] {
     const unreachable = members.flatMap(({ record: { peer, name } }) => {
       const outcome = this.#outcomes.get(peer)
       if (isConnected(peer) || outcome === undefined || !('reason' in outcome)) return []
       return [`Member ${JSON.stringify(name)} cannot be dialled and may need the announce option: ${outcome.reason}.`]
     })
-    return [...truncate(this.#bootstrapLines(own, members)), ...truncate(unreachable)]
+    return [...truncate(this.#bootstrapLines(own, members, isJoined)), ...truncate(unreachable)]
   }
 
-  #bootstrapLines(own: readonly string[], members: readonly Member[]): string[] {
+  #bootstrapLines(own: readonly string[], members: readonly Member[], isJoined: boolean): string[] {
     if (this.sourceError !== undefined) return [`${this.sourceError}.`]
     if (this.targets === undefined) return ['The bootstrap addresses have not been resolved yet.']
     if (this.targets.size === 0) return ['The node has no bootstrap addresses and is waiting for other nodes.']
     return Array.from(this.targets, ([target, source]) => {
       const label = target === source ? target : `${source} at ${target}`
-      return `Bootstrap ${label}: ${this.#statusOf(target, own, members)}.`
+      return `Bootstrap ${label}: ${this.#statusOf(target, own, members, isJoined)}.`
     })
   }
 
-  #statusOf(target: string, own: readonly string[], members: readonly Member[]): string {
-    if (isOwn(target, own)) return "this node's own address"
+  #statusOf(target: string, own: readonly string[], members: readonly Member[], isJoined: boolean): string {
+    if (isOwnAddress(target, own)) return "this node's own address"
     const outcome = this.#outcomes.get(target)
     const peer = this.peerAt(target)
-    if (members.some(({ record }) => record.peer === peer)) return 'joined'
+    if (members.some(({ record }) => record.peer === peer))
+      return isJoined ? 'joined' : 'reached, but that node has not joined either'
     if (outcome === undefined) return 'no handshake yet; if this lasts, check firewalls and privateNetwork'
     if ('reason' in outcome) return outcome.reason
     return (
@@ -87,10 +94,6 @@ export class JoinDiagnostics {
       'connected, but the peer sent no membership; check that it is a mesh node and admits this one'
     )
   }
-}
-
-function isOwn(target: string, own: readonly string[]): boolean {
-  return own.some((address) => address === target || address.startsWith(`${target}/p2p/`))
 }
 
 function truncate(lines: string[]): string[] {

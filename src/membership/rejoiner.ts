@@ -65,11 +65,15 @@ export class Rejoiner {
     const origin = { restore, file, seeds: seedsOf(addresses, host.peer, host.addresses()) }
     const memory = (this.#memory = new PeerMemory(stored, origin, store.id))
     this.#announce(memory.tag, memory.discarded)
+    membership.remembered = memory.peers
     this.#search = new PeerSearch(memory.peers, () => rng.random())
     this.#searchAfter(clock.monotonic() + BOOTSTRAP_WAIT_MS)
     this.#unsubscribe = membership.subscribe((event) => {
-      if (event.kind !== 'member-up' && (event.kind !== 'entry' || event.entry.key !== TAG_ENTRY)) return
-      this.#search?.end(event.member.record.peer)
+      const { peer } = event.member.record
+      const hasLeft = event.kind === 'member-down' && event.reason === 'left'
+      if (hasLeft) memory.left(peer)
+      else if (event.kind !== 'member-up' && (event.kind !== 'entry' || event.entry.key !== TAG_ENTRY)) return
+      this.#search?.end(peer)
       this.#reviewAfter(Math.max(0, this.#reviewedAt + SEARCH_INTERVAL_MS - clock.monotonic()))
     })
   }
@@ -105,15 +109,17 @@ export class Rejoiner {
     const memory = this.#memory
     if (memory === undefined) return
     this.#reviewedAt = clock.monotonic()
-    this.#reviewAfter(REVIEW_INTERVAL_MS)
     const members = [...membership.members()]
+    // The join causes no event either.
+    this.#reviewAfter(membership.isJoined || members.length === 0 ? REVIEW_INTERVAL_MS : SEARCH_INTERVAL_MS)
     const bootstrap = membership.joinedThrough()
     if (bootstrap !== undefined) {
       this.#endSearch()
       const seeds = seedsOf(bootstrap, host.peer, host.addresses())
       if (!memory.joined(seeds, members)) this.#announce(memory.tag, 'other-mesh')
     }
-    memory.observe(members, membership.self, clock.now())
+    // Reaching a remembered peer counts as a join, so peers that were met outside the mesh must not be remembered.
+    if (membership.isJoined) memory.observe(members, membership.self, clock.now())
     // On a full disk, a failing write would take the other writes of its group with it.
     const record = store.full ? undefined : memory.takeWrite(clock.monotonic(), isLast)
     if (record === undefined) return

@@ -8,7 +8,14 @@ export const PEERS_KEY = 'membership/peers'
 const FORMAT = 1
 
 export function encodePeerRecord({ tag, origin, peers }: PeerRecord): Uint8Array {
-  const rows = peers.map((each) => [each.peer, each.tag, each.addresses, each.since, each.seenAt])
+  const rows = peers.map((each) => [
+    each.peer,
+    each.tag,
+    each.addresses,
+    each.since,
+    each.seenAt,
+    ...(each.hasLeft ? [true] : [])
+  ])
   return pack([FORMAT, tag, origin.restore, origin.file, origin.seeds, rows])
 }
 
@@ -21,13 +28,14 @@ export function decodePeerRecord(bytes: Uint8Array): PeerRecord {
 }
 
 function decodePeer(row: unknown): RememberedPeer {
-  const [peer, tag, addresses, since, seenAt] = list(row)
+  const [peer, tag, addresses, since, seenAt, hasLeft] = list(row)
   return {
     peer: text(peer),
     tag: tag === null ? undefined : text(tag),
     addresses: list(addresses).map(text),
     since: time(since),
-    seenAt: time(seenAt)
+    seenAt: time(seenAt),
+    ...(hasLeft === true && { hasLeft })
   }
 }
 

@@ -78,6 +78,8 @@ export interface Pinning {
 export interface MembershipDriverOptions extends Partial<MembershipOptions> {
   /** Multiaddrs, or a function that supplies them at each attempt (see `bootstrapFile`). Default: none. */
   bootstrap?: readonly string[] | BootstrapSource
+  /** Whether discovery modules find peers. Such a node is no seed. Default false. */
+  hasDiscovery?: boolean
   /** Validity of the signed record in ms. It is renewed halfway through. Default: one hour. */
   recordLifetime?: number
   /** How long `stop` waits for peers to acknowledge the leave notice, in ms. Default 500. */

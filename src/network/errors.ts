@@ -25,6 +25,8 @@ export class DialFailure extends Error {}
 /** With different pre-shared keys, both sides can wait for the rest of a garbled message. */
 export const DIAL_TIMED_OUT = 'no handshake in time; check firewalls and privateNetwork'
 
+export const DIALLED_SELF = 'the address leads to this node itself'
+
 /** Explanations of common dial errors, matched against the error's name and message. */
 const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, 'the connection was refused'],
@@ -35,7 +37,7 @@ const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
     /NO_RESERVATION/,
     "it has no reservation at the relay; if it runs, check the relay's relay.reservations and relay.peers"
   ],
-  [/dial self/, 'the address leads to this node itself'],
+  [/dial self/, DIALLED_SELF],
   [/UnexpectedPeer|does not match expected|but connected to/, 'the node there has a different peer ID'],
   [/NoValidAddresses/, 'no enabled transport supports the address'],
   [/DialDenied|ConnectionIntercepted/, "this node's security.connections, a revocation or a temporary ban forbids it"],

@@ -2,6 +2,7 @@
 
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { isOwnAddress } from './join/bootstrap-list.ts'
 import { watch } from './liveness.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
@@ -27,7 +28,8 @@ const BUSY_LAG_MS = 40
 const SURGE_CONTACTS = 3
 /**
  * For `ms` after it has lost its last contact, a node keeps dialling up to `peers` bootstrap peers and as many recent
- * contacts. The wait for the bootstrap addresses, where a new identity may listen, doubles only `doublings` times.
+ * contacts. The wait for the bootstrap addresses, where a new identity may listen, doubles only `doublings` times. So it
+ * does after the loss of its last bootstrap peer, which may be a restarting seed that cannot dial this node.
  */
 const REJOIN = { ms: 90_000, peers: 3, doublings: 3 }
 
@@ -45,6 +47,7 @@ interface Attempt {
  */
 export class DialScheduler {
   readonly #view: MembershipView
+  readonly #join: { readonly isJoined: boolean }
   readonly #attempts = new Map<string, Attempt>()
   /** The PeerId found at each bootstrap address. */
   readonly #reached = new BoundedMap<string, string>(MAX_REMEMBERED)
@@ -55,6 +58,9 @@ export class DialScheduler {
   #dials = 1
   /** Addresses of the first bootstrap attempt that are still being dialled. Undefined before it starts. */
   #first: Set<string> | undefined
+  #addresses: readonly string[] = []
+  /** When the connection to a bootstrap peer last closed, in steady ms. */
+  #bootstrapLostAt = Number.NEGATIVE_INFINITY
   #bootstrapAt = 0
   #bootstrapFailures = 0
   /** Start of the current interval between probe dials, in steady ms. `#jitter` scales its length. */
@@ -65,7 +71,8 @@ export class DialScheduler {
   /** Set during the first part of an isolation. `until` is in steady ms. */
   #rejoin: { readonly until: number; hasBegun: boolean } | undefined
 
-  constructor(view: MembershipView) {
+  constructor(view: MembershipView, join: { readonly isJoined: boolean }) {
+    this.#join = join
     this.#view = view
   }
 
@@ -99,22 +106,22 @@ export class DialScheduler {
     }
   }
 
-  /** Dials several bootstrap addresses while the node is isolated, and otherwise one that is not connected. */
+  /** Dials several bootstrap addresses while the node seeks its mesh, and otherwise one that is not connected. */
   bootstrap(addresses: readonly string[]): void {
     const view = this.#view
-    const ours = view.own.record.addresses
+    this.#addresses = addresses
     const open = addresses.filter((address) => {
-      if (ours.some((own) => own === address || own.startsWith(`${address}/p2p/`))) return false
-      const peer = peerOf(address) ?? this.#reached.get(address)
+      if (isOwnAddress(address, view.own.record.addresses)) return false
+      const peer = this.#peerAt(address)
       if (peer === undefined) return true
       // In a sparse overlay, skip live members. Otherwise every node would stay connected to the bootstrap peers.
       const known = view.sparse && view.contacts.size > 0 && view.known.get(peer)?.isLive === true
       return peer !== view.own.peer && !view.contacts.has(peer) && !known
     })
-    const count = view.contacts.size === 0 ? MAX_BOOTSTRAP : 1
+    const count = this.#isSeeking ? MAX_BOOTSTRAP : 1
     const { maxDials } = view.options
     // Silent addresses must not keep an isolated node from the others, so each attempt allows more dials.
-    const extra = view.contacts.size === 0 && this.#dials > 1 ? Math.min(2 * this.#inFlight, MAX_BOOTSTRAP) : 0
+    const extra = this.#isSeeking && this.#dials > 1 ? Math.min(2 * this.#inFlight, MAX_BOOTSTRAP) : 0
     const begun = new Set<string>()
     for (let i = 0; i < count && open.length > 0; i++) {
       const [address] = open.splice(Math.floor(view.random() * open.length), 1)
@@ -145,6 +152,8 @@ export class DialScheduler {
   connected(peer: string): void {
     this.#endRejoin()
     this.#bootstrapFailures = 0
+    // The peer may be joining too, and be at an address that has failed so far.
+    if (!this.#join.isJoined) this.#bootstrapSoon()
     this.#settle(peer)
     if (this.#view.contacts.size === 1 && !this.#view.sparse) this.#endIsolation(peer)
     this.#remembered.delete(peer)
@@ -154,7 +163,28 @@ export class DialScheduler {
   disconnected(peer: string): void {
     this.#settle(peer)
     if (this.#remembered.delete(peer)) this.#remembered.add(peer)
+    if (this.#addresses.some((address) => this.#peerAt(address) === peer)) this.#bootstrapLostAt = this.#view.steady
     if (this.#view.contacts.size === 0) this.#startOver()
+    else if (this.#missesBootstrap) this.#bootstrapSoon()
+  }
+
+  #peerAt(address: string): string | undefined {
+    return peerOf(address) ?? this.#reached.get(address)
+  }
+
+  get #isSeeking(): boolean {
+    return this.#view.contacts.size === 0 || !this.#join.isJoined || this.#missesBootstrap
+  }
+
+  get #missesBootstrap(): boolean {
+    const { sparse, steady, contacts } = this.#view
+    if (sparse || steady - this.#bootstrapLostAt >= REJOIN.ms) return false
+    return !this.#addresses.some((address) => contacts.has(this.#peerAt(address) ?? ''))
+  }
+
+  #bootstrapSoon(): void {
+    const { steady, options } = this.#view
+    this.#bootstrapAt = Math.min(this.#bootstrapAt, steady + 2 * options.dialBackoff)
   }
 
   networkChanged(): void {
@@ -282,10 +312,11 @@ export class DialScheduler {
   }
 
   #bootstrapWait(): number {
-    const { contacts, options, random } = this.#view
-    if (contacts.size > 0) return options.bootstrapInterval * (0.75 + 0.5 * random())
+    const { options, random } = this.#view
+    if (!this.#isSeeking) return options.bootstrapInterval * (0.75 + 0.5 * random())
     const failures = this.#bootstrapFailures++
-    return this.#backoff(this.#rejoin === undefined ? failures : Math.min(failures, REJOIN.doublings))
+    const isRecent = this.#rejoin !== undefined || this.#missesBootstrap
+    return this.#backoff(isRecent ? Math.min(failures, REJOIN.doublings) : failures)
   }
 }
 

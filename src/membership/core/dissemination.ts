@@ -3,7 +3,7 @@
 import type { Ack, Delta, Digest, OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
-import { answer, digestOf, hashOf } from './exchange.ts'
+import { answer, digestOf, hashOf, isAnsweredInFull } from './exchange.ts'
 import { recordDelay } from './slowness.ts'
 import { wouldDuplicate } from './transfers.ts'
 import type { Contact } from './view/contact.ts'
@@ -112,7 +112,7 @@ export function onSummary(view: MembershipView, contact: Contact, hash: number):
   askFor(view, contact, true)
 }
 
-export function onDigest(view: MembershipView, contact: Contact, digest: Digest): void {
+export function onDigest(view: MembershipView, contact: Contact, digest: Digest, isJoined: boolean): void {
   const aboutUs = digest.items.find((item) => item.peer === view.own.peer)
   // An expiry of 0 names no record, so it is no sign of another process.
   const incarnation = !aboutUs?.expires || view.leaving ? undefined : view.conflict.mentioned(aboutUs, view.now)
@@ -128,7 +128,12 @@ export function onDigest(view: MembershipView, contact: Contact, digest: Digest)
     if (!contact.inFlight.has(view.own.peer)) sentOwn(view, contact)
     view.sink.push({ kind: 'progress' })
   }
-  sendAll(view, [contact], answer(view, digest, contact.inFlight))
+  const deltas = answer(view, digest, contact.inFlight)
+  if (isAnsweredInFull(view, digest, contact.peer)) {
+    deltas.at(-1)!.standing = isJoined ? 'joined' : 'joining'
+    contact.wasToldJoining = !isJoined
+  }
+  sendAll(view, [contact], deltas)
   if (digest.reply && !wouldDuplicate(view, contact)) askFor(view, contact, false)
 }
 

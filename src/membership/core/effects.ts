@@ -3,7 +3,17 @@
 import type { OverlayMessage, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { MembershipEvent } from './types.ts'
 
+/** How a node finds its mesh. The default describes a new seed. */
+export interface JoinPlan {
+  readonly hasBootstrap: boolean
+  readonly hasDiscovery: boolean
+  /** The peers from earlier runs. */
+  readonly remembered: readonly { readonly peer: string; readonly hasLeft?: boolean | undefined }[]
+}
+
 export type MembershipInput =
+  /** Precedes the first record. */
+  | { kind: 'plan'; plan: JoinPlan }
   /** The local record was signed: at start, on renewal or for a new incarnation. */
   | { kind: 'record'; signed: SignedRecord }
   /**
@@ -29,8 +39,10 @@ export type MembershipInput =
   | { kind: 'leave' }
   /** This node has new addresses or has slept, so its failed dials predict nothing. */
   | { kind: 'network-changed' }
-  /** The current bootstrap addresses. */
-  | { kind: 'bootstrap'; addresses: readonly string[] }
+  /** The current bootstrap addresses. `sources` maps each to the configured address that it was resolved from. */
+  | { kind: 'bootstrap'; addresses: readonly string[]; sources?: ReadonlyMap<string, string> }
+  /** A lookup or a dial has shown that a bootstrap address leads to this node. */
+  | { kind: 'own-address'; target: string }
   /** A dial has ended. `reached` is undefined if it failed. */
   | { kind: 'dialled'; target: string; reached: string | undefined }
 
@@ -57,5 +69,7 @@ export type MembershipEffect =
   | { kind: 'hang-up'; peer: string }
   /** An acknowledgement or exchange has advanced, so waiters should recheck their conditions. */
   | { kind: 'progress' }
+  /** The node has joined the mesh. It follows the events about the view that it joined with. */
+  | { kind: 'joined' }
   /** The round trip to the peer has been sampled. */
   | { kind: 'measured'; peer: string }

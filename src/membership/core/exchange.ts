@@ -36,6 +36,16 @@ export function answer(view: MembershipView, digest: Digest, inFlight: Set<strin
   return toDeltas(parts, true)
 }
 
+/** Whether the answer gives the digest's sender every live member. One that it holds dead has to refute that first. */
+export function isAnsweredInFull(view: MembershipView, digest: Digest, from: string): boolean {
+  if (!digest.complete || view.leaving || view.unconfirmed.values().some(({ peer }) => peer !== from)) return false
+  return digest.items.every((item) => {
+    if (isLive(item.state)) return true
+    const member = item.peer === view.own.peer ? view.own : view.known.get(item.peer)
+    return member?.isLive !== true || !outranks(item, member)
+  })
+}
+
 function* lacking(view: MembershipView, digest: Digest, theirs: ReadonlyMap<string, DigestItem>): Generator<Part> {
   const own = compare(view.own, theirs.get(view.own.peer), digest, true)
   if (own !== undefined) yield own

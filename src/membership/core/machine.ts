@@ -12,6 +12,7 @@ import type { MembershipEffect, MembershipInput } from './effects.ts'
 import { FailureDetector } from './failures/failure-detector.ts'
 import { expectHeartbeat, Heartbeats } from './failures/heartbeats.ts'
 import { LocalHealth } from './failures/local-health.ts'
+import { JoinState } from './join/join-state.ts'
 import { hasDirectContact, met, watch } from './liveness.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
 import { isSlow } from './slowness.ts'
@@ -37,6 +38,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   readonly #health: LocalHealth
   readonly #repair: AntiEntropy
   readonly #dialer: DialScheduler
+  readonly #join: JoinState
   readonly announced: AnnouncementTracker
   readonly #tickInterval: number
   /** How far steady time is behind monotonic time, in ms. */
@@ -51,7 +53,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#detector = new FailureDetector(this.#view)
     this.#heartbeats = new Heartbeats(this.#view)
     this.#repair = new AntiEntropy(this.#view)
-    this.#dialer = new DialScheduler(this.#view)
+    this.#join = new JoinState(this.#view)
+    this.#dialer = new DialScheduler(this.#view, this.#join)
     this.announced = new AnnouncementTracker(this.#view, this.#dialer)
     this.#tickInterval = tickInterval(this.#view.options)
     this.#health = new LocalHealth(this.#tickInterval)
@@ -73,6 +76,9 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     view.sink = sink
     if (view.ready && gap > view.options.failureTimeout) this.#catchUp.begin(gap)
     switch (input.kind) {
+      case 'plan':
+        this.#join.plan(input.plan)
+        break
       case 'record':
         this.#takeRecord(input.signed)
         break
@@ -117,12 +123,18 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         this.#dialer.networkChanged()
         break
       case 'bootstrap':
+        this.#join.read(input.addresses, input.sources)
         this.#dialer.bootstrap(input.addresses)
         break
+      case 'own-address':
+        this.#join.leadsTo(input.target, view.own.peer)
+        break
       case 'dialled':
+        if (input.reached !== undefined) this.#join.leadsTo(input.target, input.reached)
         this.#dialer.dialled(input.target, input.reached)
         break
     }
+    this.#join.checkPeers()
     // After a successful dial, the peer becomes a contact only with the next input.
     if (input.kind !== 'dialled' || input.reached === undefined) this.announced.checkJoined()
   }
@@ -140,6 +152,10 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return this.#view.own.version
   }
 
+  get isJoined(): boolean {
+    return this.#join.isJoined
+  }
+
   get partial(): boolean {
     return this.#view.partial || this.#view.sparse
   }
@@ -147,11 +163,6 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   /** True if the view has ever been full. */
   get crowded(): boolean {
     return this.#view.partial
-  }
-
-  /** True while this node has been away and its answers to digests leave out members that may be alive. */
-  get isCatchingUp(): boolean {
-    return this.#view.unconfirmed.size > 0
   }
 
   get sparse(): boolean {
@@ -242,6 +253,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     if (!view.ready) {
       view.ready = true
       this.announced.begin()
+      this.#join.review()
       for (const contact of view.contacts.values()) askFor(view, contact, false)
     }
     view.flush()
@@ -254,6 +266,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#catchUp.tick()
     this.#heartbeats.tick()
     this.#repair.tick()
+    this.#join.tick()
     this.#dialer.tick(lag, awaited)
     if (view.updates.size > 0) view.flush()
   }
@@ -310,7 +323,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     switch (message.kind) {
       case 'digest':
         this.#catchUp.onDigest(from, message)
-        onDigest(view, contact, message)
+        onDigest(view, contact, message, this.#join.isJoined)
         break
       case 'summary':
         // The peer is in a full mesh, where it sends no heartbeats.
@@ -323,6 +336,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         break
       case 'delta':
         onDelta(view, contact, message)
+        this.#join.onDelta(contact, message)
         break
       case 'ack':
         onAck(view, contact, message)

@@ -70,6 +70,12 @@ export class PeerMemory {
     return isSame
   }
 
+  left(peer: string): void {
+    this.#hasNews ||= this.peers.some((known) => known.peer === peer)
+    const peers = this.peers.map((known) => (known.peer === peer ? { ...known, hasLeft: true } : known))
+    this.#record = { ...this.#record, peers }
+  }
+
   forget(peer: string): void {
     this.#hasNews = true
     this.#record = { ...this.#record, peers: this.peers.filter((known) => known.peer !== peer) }
@@ -128,7 +134,7 @@ function emptyRecord(previous: string, origin: Origin): PeerRecord {
 
 function summaryOf({ tag, origin, peers }: PeerRecord): Record<ChangeKind, string> {
   const lines = (chosen: readonly RememberedPeer[]): string[] =>
-    chosen.map((known) => `${known.tag} ${known.addresses.toSorted()}`).sort()
+    chosen.map((known) => `${known.tag} ${known.hasLeft} ${known.addresses.toSorted()}`).sort()
   return {
     stable: JSON.stringify([tag, origin, lines(peers.filter(hasTag))]),
     transient: lines(peers.filter((known) => !hasTag(known))).join()

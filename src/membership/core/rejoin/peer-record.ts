@@ -8,6 +8,8 @@ export interface RememberedPeer {
   /** When this node first and last saw the peer, in wall-clock ms. */
   readonly since: number
   readonly seenAt: number
+  /** Set if the peer has left gracefully since then, so a restarted node need not wait for it. */
+  readonly hasLeft?: boolean
 }
 
 /** The circumstances in which the peers were met. In others, they may belong to another mesh than the node. */

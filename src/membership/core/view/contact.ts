@@ -70,6 +70,11 @@ export class Contact {
    */
   received = false
   confirmed = false
+  /** Its latest answer said that it had not joined the mesh, and ours said so about this node. */
+  isJoining = false
+  wasToldJoining = false
+  /** A part of the answer that is arriving could not be applied. */
+  hasGap = false
   /** It has been silent for the failure timeout, so no caller waits for its acknowledgements. */
   unresponsive = false
   hungUp = false

@@ -1,0 +1,188 @@
+/** Decides whether the view shows the mesh. Until it does, the absence of an agent or a subscription proves nothing. */
+
+import { FOUNDING_ENTRY, MAX_FOUNDING_ADDRESSES } from '../../../../protocols/overlay/constants.ts'
+import {
+  type Delta,
+  type DeltaItem,
+  FOUNDING_VALUE,
+  type Founding,
+  type Standing
+} from '../../../../protocols/overlay/messages.ts'
+import { BoundedSet } from '../../../base/core/collections/bounded-map.ts'
+import { announce } from '../announce.ts'
+import { askFor } from '../dissemination.ts'
+import type { JoinPlan } from '../effects.ts'
+import { wouldDuplicate } from '../transfers.ts'
+import type { Contact } from '../view/contact.ts'
+import type { MemberEntry } from '../view/member-entry.ts'
+import type { MembershipView } from '../view/view.ts'
+import { BootstrapList } from './bootstrap-list.ts'
+
+/** How long a node waits for peers that may dial it. It is below the default timeout of the calls that wait for the join. */
+export const GRACE_MS = 4_000
+const MAX_FORMER_PEERS = 1_024
+
+/**
+ * A node joins in one of three ways:
+ *
+ * 1. It receives the whole view of a peer that has joined, or of a former peer.
+ * 2. It is a seed: it has no bootstrap address but its own.
+ * 3. It founds the mesh. That takes a group of nodes that list only each other, have reached each other and have not
+ *    joined. The one with the lowest peer ID joins, and the others follow by the first rule.
+ *
+ * A node other than a seed is unjoined again once its last peer has failed, because the mesh may live on without it.
+ */
+export class JoinState {
+  isJoined = false
+  readonly #bootstrap: BootstrapList
+  readonly #view: MembershipView
+  readonly #former = new BoundedSet<string>(MAX_FORMER_PEERS)
+  #plan: JoinPlan = { hasBootstrap: false, hasDiscovery: false, remembered: [] }
+  /** Until this monotonic time, only the first rule applies. */
+  #graceUntil = Number.NEGATIVE_INFINITY
+  #hadPeers = false
+  /** The JSON of the announced founding entry. */
+  #announced: string | undefined
+
+  constructor(view: MembershipView) {
+    this.#view = view
+    this.#bootstrap = new BootstrapList(view)
+  }
+
+  /** Call it before the local record is signed. */
+  plan(plan: JoinPlan): void {
+    this.#plan = plan
+    for (const { peer } of plan.remembered) this.#former.add(peer)
+    const expectsPeers = plan.hasDiscovery || plan.remembered.some(({ hasLeft }) => hasLeft !== true)
+    if (expectsPeers) this.#graceUntil = this.#view.now + GRACE_MS
+  }
+
+  read(targets: readonly string[], sources?: ReadonlyMap<string, string>): void {
+    this.#bootstrap.read(targets, sources)
+    this.review()
+  }
+
+  leadsTo(target: string, peer: string): void {
+    this.#bootstrap.leadsTo(target, peer)
+    this.review()
+  }
+
+  /** Call it after the delta has been applied. */
+  onDelta(contact: Contact, { items, last, standing }: Delta): void {
+    // The entries of a connected member are taken only from that member, and may still be on their way.
+    contact.hasGap ||= !this.isJoined && items.some((item) => this.#lacks(item))
+    const isWhole = standing !== undefined && !contact.hasGap && contact.freshness !== 'stale'
+    if (last) contact.hasGap = false
+    if (isWhole) this.#onView(contact, standing)
+  }
+
+  #lacks({ peer, incarnation, to }: DeltaItem): boolean {
+    const member = this.#view.known.get(peer)
+    return member?.isLive === true && member.incarnation === incarnation && member.version < to
+  }
+
+  #onView(contact: Contact, standing: Standing): void {
+    contact.isJoining = standing === 'joining'
+    if (this.isJoined) this.#prompt(contact)
+    else if (standing === 'joined' || this.#former.has(contact.peer)) this.#join()
+    else this.review()
+    if (this.isJoined) this.#former.add(contact.peer)
+  }
+
+  /** Call it after every input. */
+  checkPeers(): void {
+    const view = this.#view
+    const hasLostLast = this.#hadPeers && view.live === 0
+    this.#hadPeers = view.live > 0
+    if (!hasLostLast || !this.isJoined || view.leaving) return
+    let last: MemberEntry | undefined
+    for (const member of view.known.values()) {
+      this.#former.add(member.peer)
+      if (last === undefined || member.downAt > last.downAt) last = member
+    }
+    if (last?.state !== 'left' && !this.#isSeed) this.isJoined = false
+  }
+
+  tick(): void {
+    this.review()
+    const view = this.#view
+    if (this.isJoined) return
+    // A peer that is joining sends a prompt once it has joined, so it is asked only in case that was lost.
+    const isDue = (contact: Contact): boolean =>
+      contact.received &&
+      view.steady - contact.askedAt >= view.options.exchangeInterval * (contact.isJoining ? 2 : 0.25) &&
+      !wouldDuplicate(view, contact)
+    for (const contact of view.pick(1, isDue)) askFor(view, contact, false)
+  }
+
+  /** Applies the second and third rule. */
+  review(): void {
+    const view = this.#view
+    if (this.isJoined || !view.ready || view.leaving) return
+    const founders = new Map<string, Founding>()
+    for (const { peer, entries } of view.known.values()) {
+      const founding = FOUNDING_VALUE.decode(entries.get(FOUNDING_ENTRY)?.value)
+      if (founding === undefined) continue
+      founders.set(peer, founding)
+      this.#bootstrap.reported(founding.leads)
+    }
+    const joining = [...view.contacts.values()].filter(({ isJoining }) => isJoining).map(({ peer }) => peer)
+    const isInGrace = view.now < this.#graceUntil
+    const awaits = isInGrace ? undefined : this.#awaited(joining)
+    if ((!isInGrace && this.#isSeed) || isFounder(view.own.peer, awaits, founders)) this.#join()
+    else this.#announce(joining.length === 0 ? undefined : { awaits, leads: this.#bootstrap.leads })
+  }
+
+  get #isSeed(): boolean {
+    const { hasBootstrap, hasDiscovery } = this.#plan
+    return hasBootstrap ? this.#bootstrap.peers?.length === 0 : !hasDiscovery
+  }
+
+  /** A node that has only discovery depends on the peers that it has found. */
+  #awaited(joining: readonly string[]): readonly string[] | undefined {
+    if (this.#plan.hasBootstrap) return this.#bootstrap.peers
+    return joining.length > 0 ? joining.toSorted().slice(0, MAX_FOUNDING_ADDRESSES) : undefined
+  }
+
+  #join(): void {
+    const view = this.#view
+    this.isJoined = true
+    this.#announce(undefined)
+    for (const contact of view.contacts.values()) this.#prompt(contact)
+    view.sink.push({ kind: 'joined' })
+  }
+
+  /** Makes a waiting peer ask again, so that it gets the news together with the view. */
+  #prompt(contact: Contact): void {
+    if (!contact.isJoining || !contact.wasToldJoining) return
+    contact.wasToldJoining = false
+    askFor(this.#view, contact, true)
+  }
+
+  #announce(founding: Founding | undefined): void {
+    const value = FOUNDING_VALUE.encode(founding)
+    const json = JSON.stringify(value)
+    if (json === this.#announced) return
+    this.#announced = json
+    announce(this.#view, FOUNDING_ENTRY, value)
+  }
+}
+
+/**
+ * Follows the bootstrap lists from this node. It founds the mesh if every node on the way has reached all its addresses
+ * without joining, the way leads back to this node, and no node on it has a lower peer ID.
+ */
+function isFounder(
+  self: string,
+  awaits: readonly string[] | undefined,
+  founders: ReadonlyMap<string, Founding>
+): boolean {
+  const group = new Set(awaits)
+  for (const peer of group) {
+    if (peer === self) continue
+    const next = founders.get(peer)?.awaits
+    if (next === undefined || peer < self) return false
+    for (const other of next) group.add(other)
+  }
+  return group.has(self)
+}
