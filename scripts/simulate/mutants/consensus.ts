@@ -140,8 +140,8 @@ export const consensus: readonly Mutant[] = [
     scenario,
     seed: 1,
     file: 'src/consensus/client/lease-expirer.ts',
-    find: 'at: now + ttl, slot: -1',
-    replace: 'at: now + ttl / 2, slot: -1'
+    find: 'ttl, at: now + ttl, slot: -1',
+    replace: 'ttl, at: now + ttl / 2, slot: -1'
   },
   {
     name: 'a vote is not stored unless the write also has entries',

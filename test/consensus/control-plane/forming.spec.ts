@@ -148,15 +148,52 @@ describe('controlPlane.expect', () => {
     assert.deepEqual([idOf(b), idOf(d), d.node.controlPlane().role], [idOf(a!), idOf(a!), 'standby'])
   })
 
+  it('founds nothing until it has joined its mesh', async () => {
+    await using cluster = new Cluster()
+    const a = await cluster.start('a', ONE)
+    cluster.world.cut('a', 'b')
+    const b = await cluster.start('b', ONE)
+    await cluster.advance(30_000)
+    assert.equal(idOf(b), undefined)
+    assert.match(b.node.controlPlane().problem!.message, /has not joined.*"bootstrap"/)
+    cluster.world.heal('a', 'b')
+    await cluster.until('b knows a control plane', () => idOf(b) !== undefined)
+    assert.deepEqual([idOf(b), b.node.controlPlane().role], [idOf(a), 'standby'])
+  })
+
+  for (const returns of [true, false]) {
+    it(`waits for an absent control plane until ${returns ? 'it returns' : 'no node remembers it'}`, async () => {
+      await using cluster = new Cluster()
+      const client = await cluster.start('client', CLIENT)
+      const a = await cluster.start('a', ONE)
+      await cluster.advance(3_000)
+      const id = idOf(a)
+      cluster.crash('a')
+      const b = await cluster.start('b', ONE)
+      await cluster.advance(20_000)
+      assert.equal(idOf(b), undefined)
+      assert.match(b.node.controlPlane().problem!.message, new RegExp(`restart the nodes.*${client.peer}`))
+      if (returns) await cluster.start('a', ONE)
+      else {
+        await cluster.stop('client')
+        await cluster.start('client', { ...CLIENT, bootstrap: [] })
+      }
+      await cluster.until('b knows a control plane', () => idOf(b) !== undefined)
+      assert.equal(idOf(b) === id, returns)
+    })
+  }
+
   it('tells a client that its control plane was wiped and founded again', async () => {
     await using cluster = new Cluster()
     await cluster.start('a', ONE)
     const { locator, node } = await cluster.start('client', CLIENT)
     await cluster.run(node.placement.hosts())
     cluster.wipe('a')
-    await cluster.start('a', ONE)
+    cluster.world.cut('a', 'client')
+    await cluster.start('a', { ...ONE, bootstrap: [] })
     await cluster.note('again')
-    await cluster.advance(1_000)
+    cluster.world.heal('a', 'client')
+    await cluster.until('the client sees the new one', () => node.controlPlane().problem?.reason === 'replaced')
     assert.deepEqual(locator.members(), [])
     assert.match(locator.unavailable().message, /restart this node/)
     await assert.rejects(cluster.run(node.placement.hosts()), { message: /restart this node/ })
