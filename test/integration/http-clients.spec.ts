@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { cp } from 'node:fs/promises'
 import { get } from 'node:https'
 import { connect } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents'
 import { openApiDocument } from '../../src/gateways/http2/openapi/openapi.ts'
 import { matchPath } from '../../src/gateways/http2/routes/table.ts'
@@ -112,6 +115,25 @@ describe('ordinary HTTP clients', () => {
       const options = { ca: trust.ca, ALPNProtocols, agent: false }
       const [response] = await once(get(`${url}/agents`, options), 'response')
       assert.equal(response.resume().statusCode, 200)
+    }
+  })
+
+  needs('curl').it('can tell a complete download from a failed one in every version of HTTP', async () => {
+    await using _ = await http.node.agent('archive', {
+      handle: {
+        async *download({ data: fails }) {
+          yield new Uint8Array(10)
+          await sleep(50)
+          if (fails) throw new Error('The disk failed.')
+        }
+      }
+    })
+    const url = `${http.url}/agents/archive/streams?type=download`
+    const headers = ['-H', 'accept: application/octet-stream', '-H', 'content-type: application/json']
+    for (const version of ['--http1.0', '--http1.1', '--http2-prior-knowledge']) {
+      const download = (fails: boolean) => promisify(execFile)('curl', [version, ...headers, '-d', `${fails}`, url])
+      assert.equal((await download(false)).stdout.length, 10)
+      await assert.rejects(download(true), version)
     }
   })
 

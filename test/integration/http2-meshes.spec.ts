@@ -53,6 +53,29 @@ needs('openssl').describe('two meshes joined by HTTP/2', () => {
     await assert.rejects(planner.request('worker', 1), { code: 'ERR_NO_RESPONDERS' })
   })
 
+  it('never pass part of a streamed request for the whole', async () => {
+    const loops: string[] = []
+    const reading = Promise.withResolvers<void>()
+    const upload = async ({ data }) => {
+      try {
+        for await (const _ of data) reading.resolve()
+        loops.push('complete')
+      } catch {
+        loops.push('threw')
+      }
+    }
+    await using _ = await east.agent('archive', { handle: { upload } })
+    const target = { name: 'archive', peer: east.endpoints[0] }
+    async function* failing() {
+      yield 1
+      await reading.promise
+      throw new Error('The disk failed.')
+    }
+    await assert.rejects(planner.request(target, failing(), { type: 'upload' }), /The disk failed/)
+    await until('the loop to end', () => loops.length === 1)
+    assert.deepEqual(loops, ['threw'])
+  })
+
   it('deliver each message once and report rejections', async () => {
     const taken: unknown[] = []
     const [peer] = east.endpoints

@@ -5,6 +5,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { backoff } from '../../../base/core/retry.ts'
 import { afterStall } from '../../../base/deadline.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
+import { reset } from '../listener/owned-stream.ts'
 import { PeerSession, type PeerSessionOptions } from './peer-session.ts'
 import { isWhole, type RequestBody, RequestTransfer } from './request-transfer.ts'
 import { HttpResponse, interruptedError } from './response.ts'
@@ -88,7 +89,6 @@ export class Http2Peer {
       throw cancelledError()
     }
     const all = { ...this.#options.headers, ...headers }
-    // Node.js ends a stream before it resets it, so only the length tells the peer that a cancelled body is incomplete.
     if (isWhole(body) && body.length > SMALL_BYTES) all['content-length'] = Buffer.byteLength(body)
     const stream = this.#request(session, transfer, all, body === '')
     const { promise, resolve, reject } = Promise.withResolvers<IncomingHttpHeaders>()
@@ -98,7 +98,7 @@ export class Http2Peer {
     const end = (error: unknown): void => {
       wanted = false
       reject(error)
-      stream.close(constants.NGHTTP2_CANCEL)
+      reset(stream, constants.NGHTTP2_CANCEL)
     }
     cancellable?.(() => end(cancelledError()))
     const progress = new RequestTransfer(stream, session, this.#clock)

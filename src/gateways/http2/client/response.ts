@@ -2,7 +2,7 @@ import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'nod
 import { MeshError } from '../../../../protocols/errors.ts'
 import { readBody } from '../../bounded-body.ts'
 import { BodyReader } from '../listener/body-reader.ts'
-import { own, receive, resume } from '../listener/owned-stream.ts'
+import { own, receive, reset, resume } from '../listener/owned-stream.ts'
 import type { RequestTransfer } from './request-transfer.ts'
 
 /** An HTTP/2 response whose body can be buffered or streamed. */
@@ -43,7 +43,7 @@ export class HttpResponse {
   }
 
   cancel(): void {
-    this.#stream.close(constants.NGHTTP2_CANCEL)
+    reset(this.#stream, constants.NGHTTP2_CANCEL)
   }
 }
 

@@ -150,10 +150,16 @@ export class Http1Exchange extends HttpExchange {
     this.#request.resume()
   }
 
-  /** HTTP/1.1 has no reset. A connection that closes before the last chunk tells the client the same. */
+  /**
+   * HTTP/1.1 has no reset. A connection that closes before the last chunk tells the client the same. An HTTP/1.0 body
+   * ends with its connection, so that connection is reset, or closed without the closure alert of TLS.
+   */
   protected sendReset(stalled: boolean): void {
-    if (stalled) this.session.reject(408, tooSlow())
-    else setImmediate(() => this.session.socket.destroySoon())
+    const { socket } = this.session
+    if (this.#request.httpVersion === '1.0' && this.headersSent)
+      setImmediate(() => ('encrypted' in socket ? socket.destroy() : socket.resetAndDestroy()))
+    else if (stalled) this.session.reject(408, tooSlow())
+    else setImmediate(() => socket.destroySoon())
   }
 
   #isUploading(): boolean {

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { Authenticator } from './authenticator.ts'
 import { HttpExchange, type HttpExchangeHost, type ResponseHeaders } from './exchange.ts'
 import { InboundSession } from './inbound-session.ts'
-import { own, receive, resume, setWindows } from './owned-stream.ts'
+import { own, receive, reset, resume, setWindows } from './owned-stream.ts'
 
 const EMPTY = { endStream: true }
 /** Wide windows for this many streams hold less than narrow ones for the default limit of streams. */
@@ -98,7 +98,7 @@ export class Http2Exchange extends HttpExchange {
   }
 
   protected sendReset(stalled: boolean): void {
-    this.#stream.close(stalled ? constants.NGHTTP2_ENHANCE_YOUR_CALM : constants.NGHTTP2_INTERNAL_ERROR)
+    reset(this.#stream, stalled ? constants.NGHTTP2_ENHANCE_YOUR_CALM : constants.NGHTTP2_INTERNAL_ERROR)
   }
 
   /** Discards the rest of the request (RFC 9113 §8.1) without buffering it. */

@@ -65,6 +65,12 @@ export function resume(stream: Http2Stream): void {
   stream.read(0)
 }
 
+/** Resets a stream. `close()` alone would end it first, and the peer would take a part of the body for the whole. */
+export function reset(stream: Http2Stream, code: number): void {
+  stream.end = () => stream
+  stream.close(code)
+}
+
 function push(this: Owned, chunk: Uint8Array | null): boolean {
   if (chunk !== null) return this[OWNER]?.received(chunk) ?? true
   if (this.closed) return Object.getPrototypeOf(this).push.call(this, null)
