@@ -160,7 +160,8 @@ export interface Context {
    * its handler does. An exactly-once job is never run again once it has committed.
    *
    * Rejects with:
-   * - `ERR_CONFLICT` if a value changed after it was read. Read it and commit again.
+   * - `ERR_CONFLICT` if a value changed after it was read. If the handler then throws, it is run again, unless it has
+   *   committed before, or its request or reply is a stream that has begun.
    * - `ERR_SETTLED` if the message was already committed, acknowledged or rejected, or has timed out.
    * - `ERR_STORAGE` if the disk refuses the write, which is retried for up to 30 s for a message. Nothing was stored,
    *   and the message is redelivered once the disk works.

@@ -359,7 +359,7 @@ describe('a handler without exactly-once delivery', () => {
     assert.deepEqual(runs, [1, 2, 2])
   })
 
-  it('may commit, and relies on the sender to retry after a conflict', async () => {
+  it('may commit, and runs again after a conflict without a retry of the sender', async () => {
     const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('worker'), 60_000)
     agent.handle('bump', async (_message, ctx) => ctx.commit([{ type: 'put', key: 'n', value: 100 }]))
@@ -370,7 +370,8 @@ describe('a handler without exactly-once delivery', () => {
       await ctx.commit([{ type: 'put', key: 'n', value: n + 1 }])
     })
     const send = () => time.run(producer.send('worker', 0, { number: 1 }), 60_000)
-    assert.deepEqual([await send(), await send(), await send()], ['ERR_CONFLICT', 'done', 'again'])
+    assert.deepEqual([await send(), await send()], ['done', 'again'])
+    assert.equal(runs, 2)
     assert.equal(await time.run(agent.state.get('n'), 60_000), 101)
   })
 })
@@ -450,16 +451,16 @@ describe('an agent’s state', () => {
       for await (const [key] of ctx.state.entries()) if (key.startsWith('item')) count++
       entered.open()
       await next.passed
-      await ctx.commit([{ type: 'put', key: 'count', value: count }])
+      return ctx.commit([{ type: 'put', key: 'count', value: count }]).then(
+        () => 'done',
+        ({ code }) => code
+      )
     })
     const put = (...changes: unknown[]) => time.run(agent.request('a', changes, { type: 'put' }), 60_000)
     const during = async (...changes: unknown[]): Promise<string> => {
       entered = gate()
       next = gate()
-      const counted = agent.request('a', 0, { type: 'count' }).then(
-        () => 'done',
-        ({ code }) => code
-      )
+      const counted = agent.request('a', 0, { type: 'count' }).then(({ data }) => data)
       await time.run(entered.passed, 60_000)
       await put(...changes)
       next.open()

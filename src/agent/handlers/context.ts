@@ -3,7 +3,7 @@
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
-import type { Clock, Coordinator } from '../../base/ports.ts'
+import type { Coordinator } from '../../base/ports.ts'
 import { adviceFor } from '../../delivery/transient-error.ts'
 import type { JobControl, ServedCall } from '../../messaging/calls/served-call.ts'
 import { checkDelay } from '../../messaging/options/options.ts'
@@ -14,18 +14,15 @@ import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { SendingRun } from '../cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
 import { jobDeliveryName } from '../state/delivery-names.ts'
-import type { AgentStateStore } from '../state/state.ts'
-import { type CommitGuard, Transaction } from '../state/transaction.ts'
+import type { CommitGuard, Transaction } from '../state/transaction.ts'
 import type { AgentState, CommitOptions, Context, StateChange } from '../types.ts'
 import { INTERRUPTED, RETURNED, type RunOwner, type WorkItem } from '../work-item.ts'
 import { HandlerCalls } from './handler-calls.ts'
+import { type RerunContext, type RerunHost, StateUse } from './reruns.ts'
 import { type StepHost, Steps } from './steps.ts'
 
-export interface ContextHost extends StepHost {
-  readonly name: string
-  readonly clock: Clock
+export interface ContextHost extends StepHost, RerunHost {
   readonly work: AgentStats
-  readonly state: AgentStateStore
 }
 
 export interface ReceiveHost extends ContextHost {
@@ -36,11 +33,11 @@ export interface ReceiveHost extends ContextHost {
 }
 
 /** The context of a `receive` handler. The message is settled once, either explicitly or when the handler ends. */
-export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSetMember, SendingRun {
+export class ReceiveContext extends HandlerCalls implements Context, RerunContext, IntrusiveSetMember, SendingRun {
   readonly inbound: Inbound
   readonly attempt: number
   readonly #host: ReceiveHost
-  #transaction: Transaction | undefined
+  stateUse: StateUse | undefined
   #steps: Steps | undefined
   #abort: AbortController | undefined
   #reason: MeshError | undefined
@@ -207,16 +204,33 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
 
   get state(): AgentState {
     if (this.job !== undefined) this.job.stakes++
-    return this.#currentTransaction
+    return this.#use.transaction
   }
 
-  commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
-    return this.complete(this.#currentTransaction, changes, options)
+  async commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
+    const use = this.#use
+    const admitted = this.settled ? undefined : use.locks.admit(changes)
+    if (admitted !== undefined) await this.#keepOpen(admitted)
+    await use.follow(this.complete(use.transaction, changes, options))
   }
 
-  get #currentTransaction(): Transaction {
-    this.#transaction ??= new Transaction(this.#host.state)
-    return this.#transaction
+  /** A handler may return without awaiting its commit. That must not acknowledge the message while the commit waits. */
+  async #keepOpen(admitted: Promise<unknown>): Promise<void> {
+    if (this.job !== undefined) return void (await admitted)
+    this.settled = true
+    await admitted.catch(() => {})
+    this.settled = false
+    if (this.#reason !== undefined) this.fail(this.#reason, undefined, false)
+  }
+
+  get #use(): StateUse {
+    return (this.stateUse ??= new StateUse(this.#host, this, true))
+  }
+
+  restart(): boolean {
+    if (this.settled || this.#reason !== undefined) return false
+    this.#steps = undefined
+    return true
   }
 
   /** Settles the message with a commit, unless it is a replicated job. A conflict leaves it unsettled. */
@@ -296,10 +310,10 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
 const NOT_RECORDED = Promise.resolve(false)
 
 /** The context of a `handle` handler, which runs a request or a replicated job. */
-export class CallContext extends HandlerCalls implements Context {
+export class CallContext extends HandlerCalls implements Context, RerunContext {
   readonly call: ServedCall
   readonly #host: ContextHost
-  #transaction: Transaction | undefined
+  stateUse: StateUse | undefined
   #steps: Steps | undefined
   /** Whether this run has recorded its job in the group's delivery log, once its commits so far have ended. */
   #isRecorded = NOT_RECORDED
@@ -331,6 +345,12 @@ export class CallContext extends HandlerCalls implements Context {
     const { deadline } = this.call
     const { clock } = this.#host
     return deadline === undefined ? undefined : clock.now() + (deadline - clock.monotonic())
+  }
+
+  /** The holder of a lock may be slow, or may be waiting for this request, which must not time out because of it. */
+  get maxLockWait(): number | undefined {
+    const { deadline } = this.call
+    return deadline === undefined ? undefined : Math.max(0, deadline - this.#host.clock.monotonic()) / 2
   }
 
   ack(): void {
@@ -371,29 +391,45 @@ export class CallContext extends HandlerCalls implements Context {
 
   get state(): AgentState {
     if (this.call.job !== undefined) this.call.job.stakes++
-    return this.#currentTransaction
+    return this.#use.transaction
   }
 
   async commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
-    const own = this.#currentTransaction
+    const use = this.#use
+    const admitted = use.locks.admit(changes)
+    if (admitted !== undefined) await admitted
     const { job } = this.call
+    await use.follow(
+      job === undefined ? this.#commit(changes) : this.#commitJob(job, changes, options?.result).catch(markAndRethrow)
+    )
+  }
+
+  async #commit(changes: readonly StateChange[]): Promise<void> {
+    const { transaction, locks } = this.#use
     try {
-      await (job === undefined
-        ? own.commit(changes, undefined)
-        : this.#commitJob(job, changes, options?.result).catch(markAndRethrow))
+      const stored = transaction.commit(changes, undefined)
+      // A local commit is visible before it is on disk.
+      if (transaction.ordered) void locks.release()
+      await stored
     } finally {
-      own.reset()
+      transaction.reset()
     }
+  }
+
+  restart(): boolean {
+    if (this.call.finished || this.call.streamed) return false
+    this.#steps = undefined
+    return true
   }
 
   async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
     if (job.isParked) await job.whenResumed()
-    if (!job.commitsOnce) return this.#currentTransaction.commitJob(job, changes, result)
+    if (!job.commitsOnce) return this.#use.transaction.commitJob(job, changes, result)
     if (this.call.finished) throw settledAlready()
     const { coordinator } = this.#host.state.stateBackend
     const guard: CommitGuard | undefined = coordinator && ((store) => this.#storeOnce(job, coordinator, store))
     try {
-      await this.#currentTransaction.commitJob(job, changes, result, guard)
+      await this.#use.transaction.commitJob(job, changes, result, guard)
     } catch (error) {
       // The write may have taken effect, so the leader must not take this for the handler's own failure.
       if (!RECOVERABLE_CODES.has((error as MeshError).code)) this.call.fail(error)
@@ -417,9 +453,8 @@ export class CallContext extends HandlerCalls implements Context {
     throw settledAlready()
   }
 
-  get #currentTransaction(): Transaction {
-    this.#transaction ??= new Transaction(this.#host.state, this.#host.state.backendFor(this), false)
-    return this.#transaction
+  get #use(): StateUse {
+    return (this.stateUse ??= new StateUse(this.#host, this, false))
   }
 }
 

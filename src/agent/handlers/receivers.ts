@@ -26,6 +26,7 @@ import { type ExactlyOnceHost, exactlyOnce } from './exactly-once.ts'
 import { borrows, concurrencyOf, isExactlyOnce, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
 import type { HandlerRecorder } from './recorder.ts'
+import { rerunning } from './reruns.ts'
 
 export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost, HandlerQueueHost {
   readonly limits: MailboxLimits
@@ -69,9 +70,9 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   ) {
     super(concurrencyOf(withoutMailbox(options), 1), options, host)
     this.#exactlyOnce = isExactlyOnce(options)
-    const run = this.#exactlyOnce ? exactlyOnce(handler, host) : handler
+    const run = this.#exactlyOnce ? exactlyOnce(handler, host) : rerunning<ReceiveContext>(handler, host)
     this.#handler = host.recorder.wrap(validating<ReceiveContext>(run, input))
-    this.#asynchronous = isAsynchronous(run)
+    this.#asynchronous = isAsynchronous(this.#exactlyOnce ? run : handler)
     this.#maxDuration = maxDurationOf(options)
     this.#borrows = borrows(options)
     this.#host = host

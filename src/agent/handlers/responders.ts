@@ -2,7 +2,7 @@
 
 import { isGeneratorFunction } from 'node:util/types'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { Priority } from '../../../protocols/envelope/message/message.ts'
+import type { Message, Priority } from '../../../protocols/envelope/message/message.ts'
 import { asOutput } from '../../../protocols/envelope/values/plain-form.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
@@ -10,6 +10,7 @@ import { UrgencyQueue } from '../../base/core/collections/urgency-queue.ts'
 import { afterTimeLeft } from '../../base/deadline.ts'
 import type { MailboxLimits } from '../../base/limits.ts'
 import type { Timer } from '../../base/ports.ts'
+import { openSource } from '../../base/source.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
 import { adviceFor } from '../../delivery/transient-error.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
@@ -27,6 +28,7 @@ import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type Handle
 import { QueueDelays } from './queue-delays.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
+import { rerunning } from './reruns.ts'
 import type { Slot } from './slot.ts'
 
 export interface ResponderHost extends ContextHost, HandlerQueueHost {
@@ -52,8 +54,8 @@ const BACKPRESSURE_FACTOR = 16
 /** One call that holds a slot. */
 interface Run extends ActiveCall {
   readonly call: ServedCall
-  /** Ends the handler's stream. Returns when its clean-up is done, if the iterator supports that. */
-  stopStream: (() => Promise<void> | undefined) | undefined
+  /** Ends the handler's stream. Resolves when its clean-up is done. */
+  stopStream: (() => Promise<unknown>) | undefined
 }
 
 /** A call that waits for a slot, or for its caller to read the reply. */
@@ -74,7 +76,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   /** What discovery reports if no contract declares the handler. */
   readonly kind: 'request' | 'stream'
   readonly maxDuration: number | undefined
-  readonly #handler: RequestHandler
+  readonly #handler: (message: Message, context: CallContext) => unknown
   readonly #defaultConcurrency: boolean
   readonly #borrows: boolean
   readonly #host: ResponderHost
@@ -96,7 +98,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost, input?: StandardSchemaV1) {
     super(concurrencyOf(options, DEFAULT_CONCURRENCY), options, host)
     this.kind = isGeneratorFunction(handler) ? 'stream' : 'request'
-    this.#handler = host.recorder.wrap(validating(handler, input))
+    this.#handler = host.recorder.wrap(validating(rerunning<CallContext>(handler, host), input))
     this.#asynchronous = isAsynchronous(handler)
     this.maxDuration = maxDurationOf(options)
     this.#borrows = borrows(options)
@@ -329,7 +331,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       const release = run.phase === 'stream' && this.#defaultConcurrency ? finish : undefined
       returned = this.abandon(call.message, startedAt, call.signal.reason, release)
       // An iterator may finish without settling the `next()` that is pending.
-      void run.stopStream?.()?.then(finish)
+      void run.stopStream?.().then(finish)
     }
   }
 
@@ -446,9 +448,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   async #stream(run: Run, parts: AsyncIterable<unknown>): Promise<void> {
     const { call } = run
-    const iterator = parts[Symbol.asyncIterator]()
-    let stopped: Promise<void> | undefined
-    const stop = (): Promise<void> | undefined => iterator.return && (stopped ??= close(iterator))
+    const iterator = openSource(parts)
+    const stop = iterator.return
     run.phase = 'stream'
     run.stopStream = stop
     if (!call.stream && call.job === undefined) {
@@ -470,13 +471,5 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       }
     }
     await stop()
-  }
-}
-
-async function close(iterator: AsyncIterator<unknown>): Promise<void> {
-  try {
-    await iterator.return?.()
-  } catch {
-    // The call is over, so there is no caller to notify.
   }
 }

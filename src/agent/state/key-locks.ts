@@ -20,14 +20,17 @@ interface KeyLocksComponents {
   readonly clock: Clock
   /** The prefix of the agent's storage keys. As a key, it stands for the agent's whole state. */
   readonly prefix: string
-  readonly run: { readonly signal: AbortSignal }
+  readonly run: LockingRun
+}
+
+export interface LockingRun {
+  readonly signal: AbortSignal
+  /** How long a commit waits for another run's locks before it ignores them, in ms. Undefined for no limit. */
+  readonly maxLockWait?: number | undefined
 }
 
 /** Creates the key locks for the runs of one message. */
-export function keyLocksOf(
-  host: { name: string; clock: Clock; state: AgentStateStore },
-  run: KeyLocksComponents['run']
-): KeyLocks {
+export function keyLocksOf(host: { name: string; clock: Clock; state: AgentStateStore }, run: LockingRun): KeyLocks {
   const { name, clock } = host
   const { prefix, stateBackend } = host.state
   if (stateBackend.ordered) return new LocalKeyLocks({ clock, prefix, run }, stateBackend.locks)
@@ -89,16 +92,20 @@ export abstract class KeyLocks {
     return unmarked === undefined ? void unlock() : unmarked.then(unlock, unlock)
   }
 
-  /** Replaces the held locks. Returns false if the group could not grant them. */
+  /** Replaces the held locks. Returns false if the group could not grant them, or not in time. */
   protected async take(wanted: readonly string[], isRerun: boolean): Promise<boolean> {
     const { clock, run } = this.components
     const holdMs = HOLD_MS + HOLD_FACTOR * (clock.monotonic() - this.#startedAt)
     const names = [...new Set(wanted)].sort()
+    const maxWait = isRerun ? undefined : run.maxLockWait
+    const late = new AbortController()
+    const timer = maxWait === undefined ? undefined : clock.after(maxWait, () => late.abort())
+    const signal = timer === undefined ? run.signal : AbortSignal.any([run.signal, late.signal])
     this.#limit?.cancel()
     try {
       if (names.length !== this.names.length || names.some((name, i) => name !== this.names[i])) {
         await this.release()
-        for (const name of names) this.#held.push(await this.acquire(name, run.signal))
+        for (const name of names) this.#held.push(await this.acquire(name, signal))
         this.names = names
       }
       if (names.length === 0) return true
@@ -110,6 +117,8 @@ export abstract class KeyLocks {
       void this.release()
       if (run.signal.aborted) throw run.signal.reason
       return false
+    } finally {
+      timer?.cancel()
     }
   }
 
