@@ -3,6 +3,7 @@ import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
+import { discardSource } from '../base/source.ts'
 import { createClient } from '../contracts/client.ts'
 import { isTopicContract } from '../contracts/define.ts'
 import type { HostedSearch } from '../contracts/discovery.ts'
@@ -238,7 +239,8 @@ export class Agent {
   /**
    * Sends a request to an agent and resolves with the reply. A `Uint8Array` passed as `data` is not copied. Do not
    * modify it until the request settles, because it may be sent again to another instance. The default `timeout` is
-   * `limits.requestTimeout` plus the handler's `maxDuration`, if that is set.
+   * `limits.requestTimeout` plus the handler's `maxDuration`, if that is set. An `AsyncIterable` passed as `data` is
+   * streamed. It belongs to this call, which closes it however the call ends.
    *
    * Rejects with the handler's error, or with:
    * - `ERR_NO_RESPONDERS`, immediately, if no agent has that name. A placed agent's next host is awaited for 30 s.
@@ -260,6 +262,7 @@ export class Agent {
       const template = this.#requests.for(target, options)
       return this.#node.request(template, data, this.#callOptions(template, options)) as Promise<Message<T>>
     } catch (error) {
+      discardSource(data)
       return Promise.reject(error)
     }
   }
@@ -275,9 +278,14 @@ export class Agent {
   stream<T = Payload>(target: Target, data: unknown, options?: RequestOptions): AsyncIterable<Message<T>>
   stream(target: Target, data: unknown, options?: RequestOptions): AsyncIterable<Message<Payload>>
   stream(target: Target, data: unknown, options: RequestOptions = NO_OPTIONS): AsyncIterable<Message<Payload>> {
-    checkRequestOptions(options)
-    const template = this.#requests.for(target, options)
-    return this.#node.stream(template, data, this.#callOptions(template, options))
+    try {
+      checkRequestOptions(options)
+      const template = this.#requests.for(target, options)
+      return this.#node.stream(template, data, this.#callOptions(template, options))
+    } catch (error) {
+      discardSource(data)
+      throw error
+    }
   }
 
   /**

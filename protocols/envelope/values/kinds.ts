@@ -201,5 +201,6 @@ export function describeRefused(value: unknown): string {
     return 'an array that was freed or transferred (use slice() to keep borrowed bytes)'
   const name = (value as { constructor?: { name?: unknown } }).constructor?.name
   if ([Object.prototype, null].includes(Object.getPrototypeOf(value))) return 'a key with a lone surrogate'
+  if (Symbol.asyncIterator in value) return 'a stream, which can only be the whole data of a request or a reply,'
   return `an instance of ${typeof name === 'string' && name !== '' ? name : 'a class'}`
 }

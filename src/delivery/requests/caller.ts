@@ -19,16 +19,10 @@ import { checkWithin } from '../sender/sends/send-policy.ts'
 import { failOver } from './failover.ts'
 import { LinkFullError } from './link-waiters.ts'
 import { LocalCalls } from './local-calls.ts'
-import {
-  type AgentCallOptions,
-  type CallerComponents,
-  type CallOptions,
-  type OpenCall,
-  type OutgoingRequest,
-  streamOf
-} from './outgoing-request.ts'
+import type { AgentCallOptions, CallerComponents, CallOptions, OpenCall, OutgoingRequest } from './outgoing-request.ts'
 import { withRelayLimit } from './relay-limit.ts'
 import { RemoteCalls } from './remote-calls.ts'
+import { type RequestBody, takeBody } from './request-body.ts'
 import { RequestRouter, timedCallOf } from './request-router.ts'
 import { traceFailure } from './traced-request.ts'
 
@@ -44,6 +38,7 @@ const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
     idempotent: false,
     internal: true
   },
+  body: undefined,
   timeout: undefined,
   deadline: undefined,
   stream: true,
@@ -79,19 +74,26 @@ export class Caller {
   }
 
   request(template: Template, data: unknown, options: CallOptions): Promise<WireMessage> {
-    const request = this.#createRequest(template, data, options, false)
+    const request = this.#createRequest(template, data, takeBody(data), options, false)
     const member = this.#router.choose(request)
     return member === undefined ? this.#resolveAndAsk(request, undefined) : this.#ask(member, request)
   }
 
-  #createRequest(template: Template, data: unknown, options: CallOptions, stream: boolean): OutgoingRequest {
+  #createRequest(
+    template: Template,
+    given: unknown,
+    body: RequestBody | undefined,
+    options: CallOptions,
+    stream: boolean
+  ): OutgoingRequest {
     const timeout = options.timeout ?? (stream ? undefined : this.defaultTimeout(template))
     const { clock, pools, asked } = this.#components
     const since = clock.monotonic()
     const deadline = timeout === undefined ? undefined : since + timeout
     const ticket = pools.nextTicket()
     if (!stream && this.#countedUpTo === Infinity) this.#outstanding++
-    return { template, data, options, timeout, deadline, stream, attempt: 1, began: asked.begin(), ticket, since }
+    const data = body === undefined ? given : undefined
+    return { template, data, body, options, timeout, deadline, stream, attempt: 1, began: asked.begin(), ticket, since }
   }
 
   /** `limits.requestTimeout` covers the way to the handler, so that the handler gets the whole of its `maxDuration`. */
@@ -170,7 +172,8 @@ export class Caller {
     }
   }
 
-  #concluded({ began, stream, ticket }: OutgoingRequest): void {
+  #concluded({ began, stream, ticket, body }: OutgoingRequest): void {
+    body?.close()
     this.#components.asked.end(began)
     if (!stream && ticket < this.#countedUpTo) this.#outstanding--
   }
@@ -192,7 +195,7 @@ export class Caller {
 
   /** Copies the data, which the caller may modify during the wait, and records whether the wait is in a backlog. */
   #beforeWait(request: OutgoingRequest): OutgoingRequest {
-    if (streamOf(request.data) !== undefined) return request
+    if (request.body !== undefined) return request
     const backlogged = request.backlogged === true || this.#router.mustWait(request)
     try {
       const data = request.copied ? request.data : this.#components.messageBuilder.copy(request.data)
@@ -255,11 +258,19 @@ export class Caller {
 
   /** Yields the replies. Leaving the loop early cancels the handler. */
   stream(template: Template, data: unknown, options: AgentCallOptions): AsyncIterableIterator<WireMessage, void> {
-    return cancellableIterable(options.signal, (signal) => this.#stream(template, data, { ...options, signal }))
+    const body = takeBody(data)
+    const start = (signal: AbortSignal): AsyncGenerator<WireMessage, void> =>
+      this.#stream(template, data, body, { ...options, signal })
+    return cancellableIterable(options.signal, start, body && (() => body.close()))
   }
 
-  async *#stream(template: Template, data: unknown, options: CallOptions): AsyncGenerator<WireMessage, void> {
-    let request = this.#createRequest(template, data, options, true)
+  async *#stream(
+    template: Template,
+    data: unknown,
+    body: RequestBody | undefined,
+    options: CallOptions
+  ): AsyncGenerator<WireMessage, void> {
+    let request = this.#createRequest(template, data, body, options, true)
     let member = this.#router.choose(request)
     if (member === undefined) {
       request = this.#beforeWait(request)
@@ -390,8 +401,8 @@ export class Caller {
       return new MeshError('ERR_LINK_CLOSED', message, { cause: error, details: { started: true, interrupted: true } })
     }
     // A streamed body cannot follow a placed agent that has just left the node.
-    const { template, options, data } = request
-    const wasTurnedAway = hasCode(error, 'ERR_NO_RESPONDERS') && streamOf(data) !== undefined
+    const { template, options, body } = request
+    const wasTurnedAway = hasCode(error, 'ERR_NO_RESPONDERS') && body !== undefined
     if (wasTurnedAway && this.#components.resolver.placed.has(template.name, options.constraints))
       return noHostError(template.name)
     if (!(error instanceof MeshError) || !isSilence(error)) return error

@@ -7,7 +7,7 @@ import type { Member } from '../../routing/core/target-group.ts'
 import { Charges, detourOf, type Outcome, outcomeOfError } from '../core/failure-policy.ts'
 import { acquitSurvivors, lossOf, wasAlreadyGone } from '../core/worker-loss.ts'
 import { hasCode } from '../failures.ts'
-import { attempted, type CallerComponents, type OpenCall, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+import { attempted, type CallerComponents, type OpenCall, type OutgoingRequest } from './outgoing-request.ts'
 
 /** Unstarted attempts in a row after which a request fails. For a pipeline stage or a placed agent, it waits. */
 const MAX_MISSES = 4
@@ -41,7 +41,7 @@ export function failOver(
   sentAt: number
 ): OutgoingRequest | undefined {
   // A streamed request body cannot be replayed.
-  if (streamOf(failed.data) !== undefined) return undefined
+  if (failed.body !== undefined) return undefined
   const changes = changesFor(components, failed, call, member, error, sentAt)
   if (changes === undefined) return undefined
   const request = { ...failed, waitsFor: undefined, copied: false, data: call.data, ...changes }

@@ -5,7 +5,8 @@ import type { Requester } from '../../messaging/calls/client-call.ts'
 import { LocalCall } from '../../messaging/calls/local-call.ts'
 import type { Serve } from '../../messaging/calls/served-call.ts'
 import { Draft, type MessageBuilder } from '../../messaging/outgoing/message-builder.ts'
-import { type CallerComponents, isUnshared, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+import type { CallerComponents, OutgoingRequest } from './outgoing-request.ts'
+import type { RequestBody } from './request-body.ts'
 
 /** Sends and times out the requests that use no link: those to local agents and to external hosts. */
 export class LocalCalls {
@@ -34,18 +35,16 @@ export class LocalCalls {
 
   /** `serve` belongs to `peer`. A single reply goes to `asker`, and a stream to the call's `reader`. */
   send(peer: string, serve: Serve, question: OutgoingRequest, asker: Requester): LocalCall {
-    const { template, data, options, deadline, stream } = question
+    const { template, data, body, options, deadline, stream } = question
     const { messageBuilder, bus, self, sent } = this.#components
-    const source = streamOf(data)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, options.overrides)
-    const message = messageBuilder.local(draft, source === undefined ? data : undefined)
+    const message = messageBuilder.local(draft, data)
     if (!options.internal) sent.asked(draft, peer, undefined)
     const due = deadline ?? Number.POSITIVE_INFINITY
     const call = new LocalCall(message, self, stream, due, messageBuilder, bus, asker, this.#settled)
-    if (source !== undefined)
-      message.carry(isUnshared(source) ? lent(source, call) : copies(source, messageBuilder, call))
-    call.streamed = source !== undefined
+    if (body !== undefined) message.carry(partsFor(call, body, messageBuilder))
+    call.streamed = body !== undefined
     if (options.timeout === undefined) call.timeout = question.timeout
     if (peer === self) call.started = false
     this.#open.add(call)
@@ -62,28 +61,35 @@ export class LocalCalls {
   }
 }
 
-function lent(source: AsyncIterable<unknown>, call: LocalCall): AsyncIterable<unknown> {
-  const items = source[Symbol.asyncIterator]()
-  call.onFinished = () => leave(items)
-  return { [Symbol.asyncIterator]: () => items }
-}
-
 /**
- * Copies a request body for the handler. If the source throws, the caller gets that error and the handler only
- * `ERR_ABORTED`, as over a link.
+ * The body as the handler reads it. As over a link, the loop throws if the call ends before the body does. If the source
+ * throws, the caller gets that error and the handler only `ERR_ABORTED`.
  */
-async function* copies(
-  source: AsyncIterable<unknown>,
-  messageBuilder: MessageBuilder,
-  call: LocalCall
-): AsyncIterable<unknown> {
-  try {
-    const items = source[Symbol.asyncIterator]()
-    call.onFinished = () => leave(items)
-    for await (const item of { [Symbol.asyncIterator]: () => items }) yield messageBuilder.copy(item)
-  } catch (error) {
-    const reason = new MeshError('ERR_ABORTED', "The request's data stream failed.")
-    call.cancel(reason, error)
-    throw reason
+function partsFor(call: LocalCall, body: RequestBody, messageBuilder: MessageBuilder): AsyncIterable<unknown> {
+  let interrupt: ((reason: unknown) => void) | undefined
+  call.onFinished = () => {
+    interrupt?.(call.reason)
+    body.close()
   }
+  const next = (): Promise<IteratorResult<unknown>> =>
+    new Promise((resolve, reject) => {
+      interrupt = reject
+      Promise.resolve(body.parts.next()).then(resolve, reject)
+    })
+  async function* read(): AsyncGenerator<unknown> {
+    try {
+      while (!call.finished) {
+        const { done, value } = await next()
+        if (done === true) return
+        yield body.isUnshared ? value : messageBuilder.copy(value)
+      }
+    } catch (error) {
+      call.cancel(new MeshError('ERR_ABORTED', "The request's data stream failed."), error)
+    } finally {
+      interrupt = undefined
+      body.close()
+    }
+    throw call.reason
+  }
+  return read()
 }

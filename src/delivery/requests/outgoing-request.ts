@@ -16,6 +16,7 @@ import type { Member } from '../../routing/core/target-group.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import type { Charges } from '../core/failure-policy.ts'
 import type { SendingComponents } from '../sender/sends/send-policy.ts'
+import type { RequestBody } from './request-body.ts'
 
 export interface CallerComponents extends SendingComponents {
   host: Pick<Host, 'relayLimitOf'>
@@ -63,7 +64,9 @@ export interface AgentCallOptions extends CallOptions {
 /** A request's state across attempts. */
 export interface OutgoingRequest {
   readonly template: Template
+  /** Undefined if the request has a `body`. */
   readonly data: unknown
+  readonly body: RequestBody | undefined
   readonly options: CallOptions
   /** In ms from `since`. A default timeout grows when an instance announces a longer `maxDuration`. */
   timeout: number | undefined
@@ -123,26 +126,4 @@ export function attempted(overrides: MessageOverrides | undefined, attempt: numb
   if (attempt === 1) return overrides
   const { id, time, parent, extra } = overrides ?? { id: undefined, parent: undefined, extra: undefined }
   return { id, time, parent, extra: { ...extra, extensions: { ...extra?.extensions, attempt } } }
-}
-
-/** Returns the data if it is a streamed request body. */
-export function streamOf(data: unknown): AsyncIterable<unknown> | undefined {
-  return typeof data === 'object' && data !== null && Symbol.asyncIterator in data
-    ? (data as AsyncIterable<unknown>)
-    : undefined
-}
-
-/**
- * Marks a stream whose reader owns the elements, and which fails with its call. Local agents read it without copying.
- */
-export const UNSHARED: unique symbol = Symbol('unshared')
-
-export function isUnshared(source: AsyncIterable<unknown>): boolean {
-  return UNSHARED in source
-}
-
-/** Closes an iterator without waiting, and ignores its errors. */
-export function leave(items: AsyncIterator<unknown>): void {
-  const left = async (): Promise<unknown> => items.return?.()
-  left().catch(() => {})
 }

@@ -9,7 +9,8 @@ import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { hasCode } from '../failures.ts'
 import { isRealTime, laneFor } from '../sender/sends/send-policy.ts'
 import { LinkFullError } from './link-waiters.ts'
-import { type CallerComponents, type CallOptions, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+import type { CallerComponents, CallOptions, OutgoingRequest } from './outgoing-request.ts'
+import type { RequestBody } from './request-body.ts'
 
 /** Sends requests to other nodes over links or datagrams. A call fails when its link closes. */
 export class RemoteCalls {
@@ -23,27 +24,26 @@ export class RemoteCalls {
 
   /** A single reply goes to `asker`, and a stream to the call's `reader`. */
   send(peer: string, question: OutgoingRequest, asker: Requester): ClientCall {
-    const { template, data, options, deadline, stream } = question
+    const { template, data, body, options, deadline, stream } = question
     const { links, datagrams, messageBuilder, requests, paths, sent } = this.#components
-    const source = streamOf(data)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, options.overrides)
     // A worker may return the request, and the caller may have modified its data by then.
-    messageBuilder.encodeOwned(draft, source === undefined ? data : undefined)
-    const lone = source === undefined && !stream
+    messageBuilder.encodeOwned(draft, data)
+    const lone = body === undefined && !stream
     if (lone && isRealTime(paths, peer, draft) && datagrams?.takes(peer, draft)) {
       return datagrams.request(peer, draft, asker, deadline, sent.asked(draft, peer, 'datagram'))
     }
-    const lane = source === undefined ? laneFor(template.lane, draft.data) : laneOfStream(template.lane)
+    const lane = body === undefined ? laneFor(template.lane, draft.data) : laneOfStream(template.lane)
     const forBulk = paths.transport(peer, 'bulk')
     // High priority keeps its lane, but a streamed body needs the transport for bulk data.
-    const transport = source === undefined ? paths.transport(peer, lane) : forBulk
+    const transport = body === undefined ? paths.transport(peer, lane) : forBulk
     let link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec)
     const isSmall = draft.data.length <= PROGRESS_BYTES
     if (lane === 'normal' && isSmall && this.#hasBacklog(link))
       link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec, true)
     messageBuilder.fit(draft, link)
-    const streamed = source !== undefined
+    const streamed = body !== undefined
     const answerLink = streamed ? undefined : this.#answerLink
     const movable = transport !== forBulk && !options.internal
     const elastic = options.timeout === undefined
@@ -58,7 +58,7 @@ export class RemoteCalls {
     if (!streamed) call.shouldMove = this.#shouldMove(template, options)
     if (!isSmall) this.#latestLarger.set(link, link.progress.mark())
     if (!options.internal) sent.asked(draft, peer, link.transport)
-    if (source !== undefined) void this.#pump(call, template, source)
+    if (body !== undefined) void this.#pump(call, template, body)
     return call
   }
 
@@ -88,13 +88,12 @@ export class RemoteCalls {
   }
 
   /** Sends a streamed request body, with backpressure. */
-  async #pump(call: ClientCall, template: Template, source: AsyncIterable<unknown>): Promise<void> {
+  async #pump(call: ClientCall, template: Template, body: RequestBody): Promise<void> {
     const { requests, messageBuilder } = this.#components
     try {
-      const items = source[Symbol.asyncIterator]()
       // Close the source from outside the loop, because it may never yield again.
-      call.window!.onClose = () => leave(items)
-      for await (const item of { [Symbol.asyncIterator]: () => items }) {
+      call.window!.onClose = () => body.close()
+      for await (const item of body.parts) {
         for (let wait = requests.whenWritable(call); wait !== undefined; wait = requests.whenWritable(call)) await wait
         if (call.settled) return
         requests.part(call, messageBuilder.compose(template.attributes, item, call.link))

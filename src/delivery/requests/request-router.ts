@@ -16,7 +16,7 @@ import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { hasCode } from '../failures.ts'
 import type { WaitingItem } from '../sender/pools/waiting-item.ts'
 import { type LinkFullError, LinkWaiters } from './link-waiters.ts'
-import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+import type { CallerComponents, OutgoingRequest } from './outgoing-request.ts'
 
 /**
  * A request waits for capacity until its deadline. It waits for an absent worker only if it is the call of a pipeline
@@ -69,8 +69,8 @@ export class RequestRouter {
   }
 
   /** Whether the request has to wait behind its pool's backlog. */
-  mustWait({ template, options, data }: OutgoingRequest): boolean {
-    return this.#components.pools.mustWait(template, options.constraints) && streamOf(data) === undefined
+  mustWait({ template, options, body }: OutgoingRequest): boolean {
+    return this.#components.pools.mustWait(template, options.constraints) && body === undefined
   }
 
   /** Whether the name has lost its last host recently, as in a restart. */

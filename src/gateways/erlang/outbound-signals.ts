@@ -12,7 +12,7 @@ import { Kind, refuse } from '../../../protocols/envelope/values/kinds.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { type HasId, IdTable } from '../../base/core/collections/id-table.ts'
 import type { Clock } from '../../base/ports.ts'
-import { streamOf } from '../../delivery/requests/outgoing-request.ts'
+import { sourceIn } from '../../base/source.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { agentOf } from '../../messaging/source.ts'
@@ -128,7 +128,7 @@ export class OutboundSignals {
     if (call.finished) return
     const { message, target } = call
     const payload = typedPayloadOf(message)
-    if (streamOf(payload.data) !== undefined) {
+    if (sourceIn(payload.data) !== undefined) {
       call.fail(new MeshError('ERR_UNSUPPORTED', 'A stream cannot be sent to an Erlang process'))
       return
     }

@@ -11,7 +11,7 @@ import { fromHttp, toHttp } from '../../../protocols/http2/events.ts'
 import { FRAMES, type PartReader, readerFor } from '../../../protocols/http2/parts.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import type { Clock } from '../../base/ports.ts'
-import { streamOf } from '../../delivery/requests/outgoing-request.ts'
+import { sourceIn } from '../../base/source.ts'
 import { LocalCall } from '../../messaging/calls/local-call.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
@@ -60,7 +60,7 @@ export class RemoteHost implements ForeignHost {
 
   readonly serve = (call: ServedCall): void => {
     const { message, stream } = call
-    const answered = stream || streamOf(message.data) !== undefined ? this.#stream(call) : this.#request(call)
+    const answered = stream || sourceIn(message.data) !== undefined ? this.#stream(call) : this.#request(call)
     answered.catch((error: unknown) => call.fail(error, error instanceof RemoteError && error.thrown))
   }
 
@@ -86,7 +86,7 @@ export class RemoteHost implements ForeignHost {
   async #stream(call: ServedCall): Promise<void> {
     const { message, target } = call
     refuseReturn(message, target)
-    const data = streamOf(message.data)
+    const data = sourceIn(message.data)
     const { headers, body } =
       data === undefined
         ? toHttp(untimed(message), 'structured')

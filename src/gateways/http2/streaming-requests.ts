@@ -13,7 +13,7 @@ import {
 import { isPlainCall } from '../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Clock } from '../../base/ports.ts'
-import { UNSHARED } from '../../delivery/requests/outgoing-request.ts'
+import { UNSHARED } from '../../delivery/requests/request-body.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { every } from '../timers.ts'
 import { CallReader } from './call-reader.ts'
