@@ -40,6 +40,7 @@ export interface AgentNode {
   post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
   sendReliably(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
   schedule(template: Template, data: unknown, overrides: SendOverrides | undefined, when: Schedule): Promise<Receipt>
+  hasDisk(): boolean
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>
   readonly jobResult: JobResult

@@ -30,6 +30,12 @@ export function isReturnable(item: WorkItem): boolean {
   return item.lease !== undefined && extra?.hops === undefined && extra?.sequence === undefined
 }
 
+/** Whether the message is at least once, although its sender has settled it on sending and keeps no copy. */
+export function isUnrepeatable(item: WorkItem): boolean {
+  if (isCall(item) || item.timeout !== undefined || item.subscription !== undefined) return false
+  return item.message.guarantee?.mode === 'at-least-once'
+}
+
 /** Whether the sender named this node or one instance. */
 export function isAddressed(item: WorkItem): boolean {
   return item.instance !== undefined || item.message.routing?.peer !== undefined

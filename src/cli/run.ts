@@ -14,7 +14,8 @@ export async function run(args: string[], cli: Cli): Promise<number> {
   try {
     await program.parseAsync(escapeKeyId(args), { from: 'user' })
     return 0
-  } catch (error) {
+  } catch (thrown) {
+    const error = firstFailure(thrown)
     const mistyped = mistypedCommand(program, args)
     if (error instanceof CommanderError) {
       if (args.some(hasTicket) && !args.some((arg) => /^(--join\b|withdraw)/.test(arg)))
@@ -28,6 +29,12 @@ export async function run(args: string[], cli: Cli): Promise<number> {
     if (error instanceof ExitError) return error.exitCode
     return isUsage(error) ? 2 : 1
   }
+}
+
+/** A command that has failed often leaves work behind, so that the stop of its temporary node fails as well. */
+function firstFailure(error: unknown): unknown {
+  // Node.js 22 has no global `SuppressedError`.
+  return error instanceof Error && 'suppressed' in error ? firstFailure(error.suppressed) : error
 }
 
 /** Commander also throws after printing the help or the version. */

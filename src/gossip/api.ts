@@ -4,7 +4,7 @@ import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts
 import { encodeStandalone } from '../../protocols/envelope/header/standalone.ts'
 import { MAX_FANOUT, MAX_MAP_NAME_BYTES, MAX_TTL } from '../../protocols/gossip/constants.ts'
 import { queueLimitsOf } from '../base/core/flow/queue-options.ts'
-import { DEFAULT_QUEUE_LIMITS } from '../base/core/flow/watermarks.ts'
+import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../base/core/flow/watermarks.ts'
 import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { protectionOf } from '../base/core/protection.ts'
 import { validatePattern, validateTopic } from '../base/core/topic.ts'
@@ -27,6 +27,8 @@ import { UnsealedRumours } from './unsealed-rumours.ts'
 
 const DEFAULT_TTL_MS = 30_000
 const DEFAULT_FANOUT = 3
+/** Rumours have no backpressure, so a listener can queue as much as a node stores. */
+const LISTENER_LIMITS: QueueLimits = { ...DEFAULT_QUEUE_LIMITS, maxQueue: { messages: 2 ** 19, bytes: 64 * 2 ** 20 } }
 const TYPE = 'phoenix.gossip.rumour'
 
 interface GossipComponents {
@@ -55,20 +57,19 @@ export function gossipOf(components: GossipComponents): Gossip {
   const source = sourceOf(peer, '')
   const map = (name: string, options: MapOptions = {}): GossipMap | GossipSet => {
     running()
-    const { kind = 'last-writer-wins-map', durable = false, ...unknown } = options
+    const { kind = 'last-writer-wins-map', durable, ...unknown } = options
     const isName = typeof name === 'string' && name !== '' && name.isWellFormed()
     if (!isName || Buffer.byteLength(name) > MAX_MAP_NAME_BYTES - 32)
       throw invalidOption('name', 'a string of 1 to 224 bytes')
     if (kind !== 'last-writer-wins-map' && kind !== 'observed-remove-set') {
       throw invalidOption('kind', `'last-writer-wins-map' or 'observed-remove-set'`)
     }
-    if (typeof durable !== 'boolean') throw invalidOption('durable', 'true or false')
+    if (durable !== undefined && typeof durable !== 'boolean') throw invalidOption('durable', 'true or false')
     refuseUnknown(unknown, 'a map')
     check(name)
     const shared = driver.maps.open(`${kind}/${name}`, durable)
-    const flushed = (): Promise<void> => driver.maps.flushed()
     const Collection = kind === 'observed-remove-set' ? ObservedRemoveSet : LastWriterWinsMap
-    return new Collection(name, shared, flushed)
+    return new Collection(name, shared)
   }
   return {
     spread: async (topic, data, options = {}) => {
@@ -84,7 +85,7 @@ export function gossipOf(components: GossipComponents): Gossip {
       messageBuilder.encodeForAll(draft, data)
       const spread = async (): Promise<void> => {
         await sealer.protect(peer, topic, draft, protection | policy.demands(TYPE, topic))
-        await driver.spread(topic, encodeStandalone(draft), ttl, fanout)
+        await driver.spread(topic, encodeStandalone(draft), ttl, fanout, options)
       }
       await withDeadline(spread(), clock, options)
       return { id: draft.idText }
@@ -95,7 +96,7 @@ export function gossipOf(components: GossipComponents): Gossip {
       const { signal, maxQueue, ...unknown } = options as ListenOptions
       checkWait({ signal })
       refuseUnknown(unknown, 'listen')
-      const rumours = driver.listen(pattern, queueLimitsOf({ maxQueue }, DEFAULT_QUEUE_LIMITS), signal)
+      const rumours = driver.listen(pattern, queueLimitsOf({ maxQueue }, LISTENER_LIMITS), signal)
       readers.add(peer, pattern)
       return new UnsealedRumours(rumours, unsealing, peer, () => readers.remove(peer, pattern))
     },

@@ -8,6 +8,7 @@ import { readRumours } from '../../protocols/gossip/packet.ts'
 import { channelsOf } from '../base/broadcast-channels.ts'
 import type { QueueLimits } from '../base/core/flow/watermarks.ts'
 import { matches } from '../base/core/topic-pattern.ts'
+import { sleep, type WaitBounds } from '../base/deadline.ts'
 import type { Broadcast, Timer, Verdict } from '../base/ports.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { RefusalReason } from '../security/sealed/core/refusal.ts'
@@ -20,6 +21,16 @@ import { RumourOutbox } from './outbox.ts'
 import { RumourValidator } from './rumour-validator.ts'
 import { COUNTED, GossipSender } from './sender.ts'
 import type { GossipComponents } from './types.ts'
+
+/** How long `spread()` waits by default for the node to join. */
+const JOIN_WAIT_MS = 5_000
+/** A stopping node hands its rumours to this many peers, in case some of them are stopping too. */
+const MAX_HEIRS = 8
+/** How long it waits for the other peers, once every rumour of its own is confirmed. */
+const HAND_OVER_MS = 500
+const HAND_OVER_POLL_MS = 5
+/** The time between its digests to one peer, in addition to two round trips. */
+const HAND_OVER_RETRY_MS = 20
 
 /**
  * Implements protocols/gossip/README.md. It registers its handlers immediately, but joins the broadcast channel and
@@ -43,6 +54,8 @@ export class GossipDriver implements LinkHandler {
   readonly #arrivals: RumourValidator
   readonly #listeners: Listeners
   readonly #coalescer: Coalescer
+  /** When a stopping node last sent its digest to each peer, in monotonic ms. */
+  readonly #handedAt = new Map<string, number>()
   #joined = false
   #stopped = false
   #round: { timer: Timer; due: number } | undefined
@@ -67,7 +80,7 @@ export class GossipDriver implements LinkHandler {
     this.maps = new Maps({
       ...components,
       sender: this.#sender,
-      spread: (map, changes, ttl, fanout) => this.spread(MAP_TOPIC + map, changes, ttl, fanout),
+      spread: async (map, changes, ttl, fanout) => void (await this.#send(MAP_TOPIC + map, changes, ttl, fanout)),
       refused: (peer) => this.#refused(peer, 'malformed'),
       opened: () => this.#listen()
     })
@@ -77,17 +90,27 @@ export class GossipDriver implements LinkHandler {
   }
 
   /**
-   * Resolves once the rumour is signed and passed to the broadcast. Rejects with `ERR_MESSAGE_TOO_LARGE`,
-   * `ERR_QUEUE_FULL` or `ERR_STOPPED`.
+   * Resolves once the rumour is signed and passed to the broadcast, and the node has joined. Local listeners get it in
+   * any case. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_QUEUE_FULL`, `ERR_NOT_JOINED` or `ERR_STOPPED`.
    */
-  async spread(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<void> {
+  async spread(topic: string, message: Uint8Array, ttl: number, fanout: number, wait: WaitBounds = {}): Promise<void> {
+    // A rumour that has expired when the node joins would reach no peer.
+    const timeout = Math.min(ttl, wait.timeout ?? JOIN_WAIT_MS)
+    const joined = this.#c.membership.whenJoined({ signal: wait.signal, timeout })
+    const [packet] = await Promise.all([this.#send(topic, message, ttl, fanout), joined])
+    this.#handle({ kind: 'accepted', packet })
+    // Any earlier round found no peer.
+    if (joined !== undefined) this.#handle({ kind: 'listen' })
+  }
+
+  async #send(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<SealedPacket> {
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'Gossip has stopped.')
     if (message.length > MAX_RUMOUR_BYTES) {
       const text = `The rumour has ${message.length} bytes; the limit is ${MAX_RUMOUR_BYTES}. Use publish() or a stream.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text)
     }
     this.#join()
-    await this.#outbox.spread(topic, message, ttl, fanout)
+    return this.#outbox.spread(topic, message, ttl, fanout)
   }
 
   /** The listener first receives the stored, unexpired rumours. */
@@ -105,13 +128,43 @@ export class GossipDriver implements LinkHandler {
     await this.#outbox.flushed()
   }
 
-  /** Resolves once all local rumours have been sent to a peer, or no peer is connected. */
+  /**
+   * Hands the unexpired rumours to the connected peers, including those that other nodes have spread. Resolves once
+   * nothing would be abandoned, and those peers have confirmed them or had `HAND_OVER_MS` to do so. Never rejects.
+   */
   async drained(): Promise<void> {
     await this.flushed().catch(() => {})
     const { clock } = this.#c
-    while (!this.#stopped && this.#machine.hasUnsent && this.#peers().length > 0) {
-      await new Promise<void>((resolve) => clock.after(5, resolve))
+    const patience = clock.monotonic() + HAND_OVER_MS
+    while (!this.#stopped) {
+      const now = clock.monotonic()
+      const isOwed = this.abandoned > 0
+      const heirs = this.#peers().slice(0, isOwed && now >= patience ? undefined : MAX_HEIRS)
+      const peers = heirs.filter((peer) => this.#machine.awaitsHandOver(peer, now))
+      if (!isOwed && (peers.length === 0 || now >= patience)) return
+      this.#handOver(peers, now)
+      await sleep(clock, HAND_OVER_POLL_MS)
     }
+  }
+
+  /** A peer's digest lacks what is still travelling to it, so each request waits for the traffic before it. */
+  #handOver(candidates: readonly string[], now: number): void {
+    const { links, broadcast } = this.#c
+    const peers = candidates.filter((peer) => {
+      const last = Math.max(this.#handedAt.get(peer) ?? Number.NEGATIVE_INFINITY, links.movedAt(peer, GOSSIP))
+      return now >= last + 2 * (links.roundTripTo(peer) ?? 0) + HAND_OVER_RETRY_MS && !broadcast.backlog?.(peer)
+    })
+    for (const peer of peers) this.#handedAt.set(peer, now)
+    this.#handle({ kind: 'hand-over', peers })
+  }
+
+  /** The number of this node's unexpired rumours that no peer is known to have. A node that is alone owes none. */
+  get abandoned(): number {
+    const { clock, membership, links } = this.#c
+    const unconfirmed = this.#machine.unconfirmed(clock.monotonic())
+    if (unconfirmed === 0) return 0
+    const isAlone = membership.isJoined && !links.reconnections?.size && Iterator.from(membership.members()).next().done
+    return isAlone ? 0 : unconfirmed
   }
 
   /** Flushes pending writes, then closes listeners, watchers and maps. Does not wait for peers. */
@@ -167,7 +220,7 @@ export class GossipDriver implements LinkHandler {
     const effects: GossipEffect[] = []
     this.#machine.handle(input, this.#c.clock.monotonic(), effects)
     const sendings = effects.filter((effect) => effect.kind === 'send')
-    this.#sender.sendAll(sendings, reply)
+    this.#sender.sendAll(sendings, reply, input.kind === 'hand-over')
     for (const effect of effects) this.#perform(effect)
   }
 
@@ -190,10 +243,9 @@ export class GossipDriver implements LinkHandler {
 
   *#storedRumours(
     pattern: string,
-    living: readonly { packet: SealedPacket; hops: number; until: number }[]
+    living: readonly { packet: SealedPacket; hops: number }[]
   ): Generator<ReceivedRumour> {
-    for (const { packet, hops, until } of living) {
-      if (until <= this.#c.clock.monotonic()) continue
+    for (const { packet, hops } of living) {
       for (const heard of this.#rumoursOf(packet, hops)) {
         if (!heard.topic.startsWith(MAP_TOPIC) && matches(pattern, heard.topic)) yield heard
       }

@@ -1,3 +1,4 @@
+import { MeshError } from '../../protocols/errors.ts'
 import { PatternTrie } from '../base/core/collections/pattern-trie.ts'
 import { BoundedQueue } from '../base/core/flow/bounded-queue.ts'
 import type { QueueLimits } from '../base/core/flow/watermarks.ts'
@@ -62,14 +63,15 @@ interface RumourListenerComponents {
 }
 
 /**
- * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. Invariant: reads
- * are pending only while nothing is available.
+ * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. If that overflows,
+ * it yields the queued rumours, throws `ERR_GAP` and closes. Invariant: reads are pending only while nothing is available.
  */
 export class RumourListener extends QueuedIterator<Rumour> {
   readonly pattern: string
   #before: Iterator<ReceivedRumour>
   readonly #queue: BoundedQueue<ReceivedRumour>
   readonly #components: RumourListenerComponents
+  #overflow: MeshError | undefined
 
   constructor(
     pattern: string,
@@ -81,19 +83,38 @@ export class RumourListener extends QueuedIterator<Rumour> {
     this.pattern = pattern
     this.#before = before
     this.#components = components
-    this.#queue = new BoundedQueue(limits, 'drop-oldest', (_rumour, bytes) => this.#drop(bytes))
+    this.#queue = new BoundedQueue(limits, 'drop-newest', () => this.#overflowed())
   }
 
   offer(heard: ReceivedRumour): void {
     if (!this.hasReader) {
-      this.#queue.push(heard, heard.bytes.length)
+      if (this.#overflow === undefined) this.#queue.push(heard, heard.bytes.length)
       return
     }
     const rumour = this.#read(heard)
     if (rumour !== undefined) this.deliver(rumour)
   }
 
+  #overflowed(): void {
+    const { pattern } = this
+    const problem = `The listener for "${pattern}" fell more than ${this.#queue.length} rumours behind, and has missed the later ones.`
+    this.#overflow = new MeshError('ERR_GAP', `${problem} Read faster or raise maxQueue, and listen again.`, {
+      details: { pattern }
+    })
+    this.#components.dropped()
+  }
+
+  override next(): Promise<IteratorResult<Rumour>> {
+    const overflow = this.#overflow
+    if (overflow === undefined) return super.next()
+    const value = this.take()
+    if (value !== undefined) return Promise.resolve({ done: false, value })
+    this.close()
+    return Promise.reject(overflow)
+  }
+
   protected discard(): void {
+    this.#overflow = undefined
     this.#before = [].values()
     this.#queue.clear()
   }
@@ -130,19 +151,5 @@ export class RumourListener extends QueuedIterator<Rumour> {
     const reason = refusal === undefined ? 'malformed' : 'too-large'
     coalescer.note(`${reason} ${origin}`, 0, (count) => emit({ kind: 'refused', peer: origin, reason, count }))
     return undefined
-  }
-
-  #drop(bytes: number): void {
-    const { coalescer, emit, dropped } = this.#components
-    dropped()
-    const { pattern } = this
-    const overflow = {
-      kind: 'overflow',
-      owner: 'gossip',
-      pattern,
-      overflow: 'drop-oldest',
-      reason: 'queue-full'
-    } as const
-    coalescer.note(`overflow ${pattern}`, bytes, (messages, total) => emit({ ...overflow, messages, bytes: total }))
   }
 }

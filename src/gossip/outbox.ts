@@ -33,7 +33,7 @@ interface Draft {
   readonly batch: BatchWriter
   /** The total size of the messages. */
   bytes: number
-  readonly left: PromiseWithResolvers<void>
+  readonly left: PromiseWithResolvers<SealedPacket>
 }
 
 /**
@@ -60,8 +60,8 @@ export class RumourOutbox {
     return this.#incarnation
   }
 
-  /** Resolves once the rumour is passed to the broadcast. Throws `ERR_QUEUE_FULL`. */
-  spread(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<void> {
+  /** Resolves with the rumour's packet once that is passed to the broadcast. Throws `ERR_QUEUE_FULL`. */
+  spread(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<SealedPacket> {
     if (this.#c.living(this.life).bytes + this.#waiting > MAX_OWN_BYTES) {
       const text = `This node has over ${MAX_OWN_BYTES} bytes of unexpired rumours. Use a shorter ttl.`
       throw new MeshError('ERR_QUEUE_FULL', text)
@@ -82,7 +82,7 @@ export class RumourOutbox {
   #draftFor(bytes: number, ttl: number, fanout: number): Draft {
     const open = this.#drafts.findLast((draft) => draft.ttl === ttl && draft.fanout === fanout)
     if (open !== undefined && open.batch.length + bytes <= MAX_BATCH_BYTES) return open
-    const draft = { ttl, fanout, batch: new BatchWriter(), bytes: 0, left: Promise.withResolvers<void>() }
+    const draft = { ttl, fanout, batch: new BatchWriter(), bytes: 0, left: Promise.withResolvers<SealedPacket>() }
     this.#drafts.push(draft)
     return draft
   }
@@ -91,8 +91,9 @@ export class RumourOutbox {
     await new Promise<void>((resolve) => this.#c.clock.endOfIteration(resolve))
     for (let draft = this.#drafts.shift(); draft !== undefined; draft = this.#drafts.shift()) {
       try {
-        await this.#c.sealed(await this.#seal(draft))
-        draft.left.resolve()
+        const packet = await this.#seal(draft)
+        await this.#c.sealed(packet)
+        draft.left.resolve(packet)
       } catch (error) {
         draft.left.reject(error)
       }

@@ -50,9 +50,10 @@ export class GossipSender {
 
   /**
    * Sends in order over one link per peer, using `reply` for the requester. Later messages depend on earlier ones, so
-   * after a failure the peer's remaining messages are skipped. The next round starts again.
+   * after a failure the peer's remaining messages are skipped. The next round starts again. A hand-over pulls from
+   * several peers at once.
    */
-  sendAll(sendings: readonly OutgoingGossip[], reply?: Link): void {
+  sendAll(sendings: readonly OutgoingGossip[], reply?: Link, isHandOver = false): void {
     const { links, clock } = this.#c
     const failed = new Set<string>()
     // A digest overtakes the answer that it accompanies.
@@ -60,7 +61,8 @@ export class GossipSender {
     for (const { to, message } of sendings) {
       const isDigest = message.kind === 'digest' || message.kind === 'map-digest'
       const subject = 'map' in message ? message.map : RUMOURS
-      if (failed.has(to) || this.#isPostponed(to, message) || (isDigest && this.#isPulling(subject))) continue
+      if (failed.has(to) || this.#isPostponed(to, message) || (isDigest && !isHandOver && this.#isPulling(subject)))
+        continue
       try {
         const link = to === reply?.peer ? reply : links.to(to, GOSSIP, 'bulk')
         const { kind, body } = encodeGossip(message)

@@ -22,7 +22,10 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
 
   async next(): Promise<IteratorResult<Rumour>> {
     for (;;) {
-      const result = await this.#rumours.next()
+      const result = await this.#rumours.next().catch((error: unknown) => {
+        this.#end(undefined)
+        throw error
+      })
       if (result.done === true) return this.#end(result)
       const { message, origin } = result.value
       if (!this.#unsealing.concerns(message)) return result
@@ -39,7 +42,7 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
     return this
   }
 
-  #end(result: IteratorResult<Rumour>): IteratorResult<Rumour> {
+  #end<T>(result: T): T {
     this.#ended?.()
     this.#ended = undefined
     return result

@@ -173,9 +173,10 @@ export interface SendOptions extends MessageOptions {
    */
   to?: 'one' | 'all' | undefined
   /**
-   * Sends the message after this many ms, at most 2 ** 40. `send` resolves at once with the status `'scheduled'`, or
-   * with `'stored'` if the message is `durable` and so survives restarts. `receipt.settled` gives the outcome. `ttl`
-   * counts from the due time, and `to: 'all'` reaches the instances known at that time.
+   * Sends the message after this many ms, at most 2 ** 40. On a node with a `dataDir` it is `durable` by default, unless
+   * it is at most once. `send` resolves with the status `'stored'`, or else at once with `'scheduled'`.
+   * `receipt.settled` gives the outcome. `ttl` counts from the due time, and `to: 'all'` reaches the instances known at
+   * that time.
    */
   delay?: number | undefined
   /** Like `delay`, but sends at this time on the sender's clock. A time in the past means now. */

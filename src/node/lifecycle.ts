@@ -9,6 +9,7 @@ import { randomIds } from '../gateways/random-ids.ts'
 import { Departures } from '../membership/departures.ts'
 import { Rejoiner } from '../membership/rejoiner.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
+import type { AbandonedWork } from './abandoned.ts'
 import { isAgentChange } from './events.ts'
 import { NodeJoinGate } from './join-gate.ts'
 import { assertOutsideMesh } from './mesh-settings.ts'
@@ -28,6 +29,7 @@ export class Lifecycle {
   #control: AsyncDisposable | undefined
   #rejoiner: Rejoiner | undefined
   #closing = false
+  #abandoned: AbandonedWork | undefined
 
   constructor(services: Services) {
     this.#services = services
@@ -49,6 +51,7 @@ export class Lifecycle {
     await services.delivery.load()
     await services.jobs.load()
     await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
+    services.gossip.maps.start()
     await services.datagrams?.start()
     await services.host.start()
     if (services.enrolment !== undefined) await services.enrolment.join()
@@ -150,21 +153,43 @@ export class Lifecycle {
     services.monitoring.drain()
     this.#readiness.stopping()
     services.pubsub.flush()
-    // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
+    // Started early so that a slow handler cannot use up their time, and awaited last for what handlers add.
     void services.pubsub.drained()
+    void services.gossip.drained()
+    void services.gossip.maps.drained()
     await Promise.allSettled([
       services.agents.withdrawAll(),
       services.delivery.scheduler.drain(),
-      services.gossip.drained(),
       ...(services.platform.gateways ?? []).map((gateway) => gateway.drain?.())
     ])
     await this.#idle()
     await services.pipelines.drain()
-    await services.delivery.drained()
-    await this.#idle()
-    await services.receiver.quiet()
-    await services.pubsub.drained()
+    // The handler of a subscription may send, and a delayed message may become due, during the later steps.
+    do {
+      await services.delivery.drained()
+      await this.#idle()
+      await services.receiver.quiet()
+      await Promise.all([services.pubsub.drained(), services.gossip.drained(), services.gossip.maps.drained()])
+    } while (!this.#closing && services.delivery.abandoned.messages > 0)
     if (!this.#closing) await services.agents.releasePlaced()
+  }
+
+  /** The accepted work that `close` has discarded. Queue groups know their share only once they have closed. */
+  get abandoned(): AbandonedWork {
+    return { ...this.#abandoned!, publications: this.#services.pubsub.abandoned }
+  }
+
+  #unfinished(): AbandonedWork {
+    const { delivery, agents, handling, gossip } = this.#services
+    const sent = delivery.abandoned
+    const received = agents.inboxes().reduce((sum, inbox) => sum + inbox.unrepeatable, handling.unrepeatable)
+    return {
+      ...sent,
+      messages: sent.messages + received,
+      publications: 0,
+      rumours: gossip.abandoned,
+      mapWrites: gossip.maps.abandoned
+    }
   }
 
   /** When a backlog on any link last advanced, in monotonic ms. */
@@ -193,10 +218,16 @@ export class Lifecycle {
       await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
   }
 
-  /** Leaves the mesh and releases all resources. Each step enforces its own timeout. */
+  /**
+   * Leaves the mesh and releases all resources. Each step enforces its own timeout. A step that fails
+   * does not keep the later ones from running, and the first failure is thrown at the end.
+   */
   async close(): Promise<void> {
     const services = this.#services
+    const failures: unknown[] = []
+    const failed = (error: unknown): void => void failures.push(error)
     this.#closing = true
+    this.#abandoned = this.#unfinished()
     this.#readiness.stopping()
     this.#rejoiner?.stop()
     services.authority.stop()
@@ -208,19 +239,19 @@ export class Lifecycle {
     services.sequencer.stop()
     await Promise.allSettled((services.platform.gateways ?? []).map((gateway) => gateway.stop()))
     await services.pipelines.close({ drain: false }).catch(() => {})
-    await services.pubsub.stop().catch(() => {})
-    await services.gossip.stop()
+    await services.pubsub.stop().catch(failed)
+    await services.gossip.stop().catch(failed)
     services.rates.stop()
     this.joinGate.stop()
     services.discovery.stop()
     services.monitoring.stop()
     services.sealing.stop()
     services.keys.stop()
-    if (services.enrolment !== undefined) await services.enrolment.stop()
+    if (services.enrolment !== undefined) await services.enrolment.stop().catch(failed)
     services.roles?.stop()
-    await services.jobs.stop(stopped)
+    await services.jobs.stop(stopped).catch(failed)
     // Release locks and leadership so that peers need not wait for the leases to expire.
-    await services.consensus.prepareToStop()
+    await services.consensus.prepareToStop().catch(failed)
     services.consensus.stop()
     services.directory.stop()
     services.overlay.stop()
@@ -248,14 +279,15 @@ export class Lifecycle {
     services.coalescer.stop()
     services.refusals.stop()
     await services.links.stop()
-    await services.datagrams?.stop()
+    await services.datagrams?.stop().catch(failed)
     // Record the handled messages, even though their acknowledgements can no longer be sent.
     await services.receiver.quiet()
-    await services.host.stop()
-    await this.#control?.[Symbol.asyncDispose]()
-    await services.persistence.close()
-    await services.platform.tracer?.stop()
+    await services.host.stop().catch(failed)
+    await this.#control?.[Symbol.asyncDispose]().then(undefined, failed)
+    await services.persistence.close().catch(failed)
+    await services.platform.tracer?.stop().catch(failed)
     services.log.flush()
     services.events.close()
+    if (failures.length > 0) throw failures[0]
   }
 }

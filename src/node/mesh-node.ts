@@ -35,6 +35,7 @@ import type { Hosts } from '../security/hosts/types.ts'
 import type { BackupResult, DataOptions } from '../storage/types.ts'
 import type { Counters } from '../telemetry/core/counters.ts'
 import type { Metric } from '../telemetry/metric.ts'
+import { abandonedError } from './abandoned.ts'
 import type { NodeConfig } from './config/config.ts'
 import { isAgentChange, type NodeEvent } from './events.ts'
 import { explainer } from './explain/explainer.ts'
@@ -51,6 +52,8 @@ import type { Services } from './services.ts'
 const STOP_TIMEOUT_MS = 5_000
 /** Time that `stop` reserves for leaving and closing after the drain, but at most half of its timeout. */
 const LEAVE_RESERVE_MS = 1_000
+/** Without a `timeout`, closing may take this long after the drain. Several steps wait 500 ms for a silent peer. */
+const CLOSE_TIMEOUT_MS = 4_000
 
 /** Checks the lifecycle state and arguments, then delegates to the node's services. */
 export class MeshNode implements Node {
@@ -76,7 +79,10 @@ export class MeshNode implements Node {
   readonly #libp2p: Libp2p | undefined
   #state: Node['state'] = 'stopped'
   #starting: Promise<void> | undefined
-  #stopping: Promise<void> | undefined
+  /** Resolves once the node has stopped, with the error to report, if any. */
+  #stopping: Promise<unknown> | undefined
+  /** Aborted by `drain: false`, which also ends a drain in progress. */
+  readonly #forced = new AbortController()
 
   constructor(config: NodeConfig, services: Services, libp2p: Libp2p | undefined) {
     this.config = config
@@ -298,39 +304,47 @@ export class MeshNode implements Node {
     return this.#services.persistence.backup(path, options)
   }
 
-  stop(options: StopOptions = {}): Promise<void> {
-    try {
-      checkWait({ timeout: options.timeout })
-      checkWaitKeys(options, 'drain')
-    } catch (error) {
-      return Promise.reject(error)
-    }
-    this.#stopping ??= this.#stop(options)
-    return this.#stopping
+  async stop(options: StopOptions = {}): Promise<void> {
+    checkWait({ timeout: options.timeout })
+    checkWaitKeys(options, 'drain')
+    // The calls that waited for the stop have had its error.
+    if (this.#stopping !== undefined && this.#state === 'stopped') return
+    if (options.drain === false || (this.#state !== 'started' && this.#stopping === undefined)) this.#forced.abort()
+    this.#stopping ??= this.#stop(options.timeout)
+    const error = await this.#stopping
+    if (error !== undefined && !this.#forced.signal.aborted) throw error
   }
 
-  async #stop({ drain = true, timeout: given }: StopOptions): Promise<void> {
-    const timeout = given ?? (drain && this.#lifecycle.hasRunningJobs ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT_MS)
-    const started = this.#state === 'started'
+  async #stop(given: number | undefined): Promise<unknown> {
+    const { signal } = this.#forced
+    const timeout = given ?? (!signal.aborted && this.#lifecycle.hasRunningJobs ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT_MS)
     this.#state = 'stopping'
     const { clock } = this.#services
-    const late = (): MeshError => new MeshError('ERR_TIMEOUT', `\`stop()\` timed out after ${timeout} ms.`)
+    const late = (): MeshError =>
+      new MeshError(
+        'ERR_TIMEOUT',
+        `\`stop()\` timed out after ${timeout} ms while the node was closing, so its last writes may not be stored. Give it a longer \`timeout\`.`
+      )
     const end = clock.monotonic() + timeout
-    if (started && drain) {
+    if (!signal.aborted) {
       const forDraining = Math.max(timeout / 2, timeout - LEAVE_RESERVE_MS)
       // A transfer gets as long as a running handler would.
       const latest = given === undefined ? clock.monotonic() + DRAIN_TIMEOUT_MS - timeout : Number.NEGATIVE_INFINITY
       const movedAt = (): number => Math.min(latest, this.#lifecycle.movedAt)
-      await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining, movedAt }).catch(() => {})
+      await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining, movedAt, signal }).catch(() => {})
     }
     // A start in progress must also notice the stop and release its resources.
-    await withDeadline(
+    const failure = await withDeadline(
       Promise.all([this.#lifecycle.close(), this.#starting?.catch(() => {})]),
       clock,
-      { timeout: Math.max(LEAVE_RESERVE_MS, end - clock.monotonic()) },
+      { timeout: Math.max(given === undefined ? CLOSE_TIMEOUT_MS : LEAVE_RESERVE_MS, end - clock.monotonic()) },
       late
-    ).catch(() => {})
+    ).then(
+      () => undefined,
+      (error: unknown) => error
+    )
     this.#state = 'stopped'
+    return abandonedError(this.#lifecycle.abandoned, failure) ?? failure
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

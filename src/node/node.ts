@@ -60,9 +60,12 @@ export interface PeerFilter {
 
 /** Options of `node.stop()`. */
 export interface StopOptions {
-  /** Withdraws the agents, returns unstarted jobs, and waits for running handlers and open sends. Default true. */
+  /**
+   * Delivers, stores or hands over the work that the node has accepted. Default true. With false the node stops at
+   * once, also during a drain, and `stop()` does not report what is lost.
+   */
   drain?: boolean | undefined
-  /** Bounds the whole stop, in ms. Default 25,000 if this node runs a handler or awaits a job, otherwise 5,000. */
+  /** Bounds the whole stop, in ms. By default the drain gets 24,000 if this node runs or awaits work, otherwise 4,000. */
   timeout?: number | undefined
 }
 
@@ -307,7 +310,9 @@ export interface Node extends AsyncDisposable {
   backup(path: string, options?: DataOptions): Promise<BackupResult>
   /**
    * Drains the node, leaves the mesh and releases its resources. `timeout` applies in every state. It never exits the
-   * process and is safe to call twice. Rejects with `ERR_CONFIG` if an option is invalid.
+   * process and is safe to call twice. Once the node has stopped, rejects with `ERR_ABANDONED` if accepted work was lost,
+   * with the counts by kind in `details`, or with `ERR_STORAGE` or `ERR_TIMEOUT` if closing failed. Rejects with
+   * `ERR_CONFIG` if an option is invalid.
    *
    * @example
    * await node.stop({ drain: true, timeout: 5_000 })

@@ -84,10 +84,15 @@ export class NodeStorage {
     return backup(path, { signal, onProgress })
   }
 
+  /** Rejects with `ERR_STORAGE` if the last writes were not stored. The folder is released in any case. */
   async close(): Promise<void> {
-    await this.#spills?.closed()
-    await (this.#folder ?? this.#store).close()
-    await this.#claimed?.[Symbol.asyncDispose]()
+    await using _claimed = this.#claimed
+    try {
+      await this.#spills?.closed()
+      await this.#store.sync()
+    } finally {
+      await (this.#folder ?? this.#store).close()
+    }
   }
 }
 

@@ -30,6 +30,9 @@ export class Drain {
   /** Peers that have let a sync time out are not waited for again. */
   readonly #silent = new Set<string>()
   #stalled = false
+  #unfinished = 0
+  /** What queue groups had lost when the drain began. */
+  #lostBefore: number | undefined
   /** The value of `#published()` at the last flush. */
   #flushed = 0
   #running: Promise<void> = Promise.resolve()
@@ -39,13 +42,29 @@ export class Drain {
     this.#stopped = new Promise((resolve) => components.stopped.addEventListener('abort', () => resolve()))
   }
 
-  /** Whether a loop is working on a message, or a replicated publication is not stored yet. */
+  /** Whether a loop is working on a message, a handler has a backlog, or a replicated publication is not stored yet. */
   get busy(): boolean {
-    return this.#c.queue.busy || this.#c.replicated.busy
+    return this.#c.queue.busy || this.#c.replicated.busy || this.#unhandled > 0
+  }
+
+  get #unhandled(): number {
+    return this.#c.reliableLocal.all().reduce((sum, { unhandled }) => sum + unhandled, 0)
+  }
+
+  /** The number of at-least-once publications that the stop has lost. It is complete once the ways have stopped. */
+  get abandoned(): number {
+    const { lostByClosing } = this.#c.queue.dispatcher
+    return this.#unfinished + lostByClosing - (this.#lostBefore ?? lostByClosing)
+  }
+
+  /** Counts what is left. Call it before the subscriptions and ways are closed. */
+  end(): void {
+    this.#unfinished = this.#c.ways.reduce((sum, way) => sum + (way.unsent?.() ?? 0), this.#unhandled)
   }
 
   /** Calls run one after another, and each covers what was published since the previous one. */
   run(): Promise<void> {
+    this.#lostBefore ??= this.#c.queue.dispatcher.lostByClosing
     this.#c.queue.leave()
     this.#c.replicated.finish()
     return (this.#running = this.#running.then(() => this.#drain()))

@@ -278,6 +278,11 @@ export class PubSub {
     return this.#drain.run()
   }
 
+  /** The number of at-least-once publications that a graceful stop has lost. Read it after `stop()`. */
+  get abandoned(): number {
+    return this.#drain.abandoned
+  }
+
   lag(): SubscriptionLag[] {
     return this.#subscriptions.lag()
   }
@@ -345,6 +350,7 @@ export class PubSub {
     if (stopped.aborted) return
     const error = new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
     publisher.stop(error)
+    this.#drain.end()
     this.#ackTracker.stop()
     this.#isStopped = true
     this.context.peerClocks.stop()

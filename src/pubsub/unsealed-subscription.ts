@@ -98,6 +98,16 @@ export class UnsealedSubscription implements Subscription {
     return this.#inner.finish()
   }
 
+  /** See `OpenSubscription.unhandled`. */
+  get unhandled(): number {
+    return this.#inner.unhandled
+  }
+
+  /** Like `finish`, but the `unhandled` messages run first. */
+  finishBacklog(): Promise<void> {
+    return this.#inner.finishBacklog()
+  }
+
   /** Fails all loops and closes the subscription, after its reader has lost access. */
   fail(error: MeshError): void {
     this.#failure = error

@@ -58,6 +58,8 @@ export interface Way {
   open?(memory: Memory): Promise<void> | void
   /** Advances a graceful stop and returns how much is left to send. Called repeatedly until all ways return 0. */
   drain?(): number
+  /** The number of at-least-once publications that `stop` would lose now. */
+  unsent?(): number
   stop?(): Promise<void> | void
 }
 

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../base/ports.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
 import type { Inbound, JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import type { SendingRun } from '../cycles/send-tracker.ts'
-import { INTERRUPTED, type RunOwner } from '../work-item.ts'
+import { INTERRUPTED, isUnrepeatable, type RunOwner } from '../work-item.ts'
 import type { ReceiveContext } from './context.ts'
 import { RunHistory } from './run-history.ts'
 
@@ -70,6 +70,17 @@ export class ActiveHandlers {
   /** The runs of messages that have not ended. */
   messages(): ReceiveContext[] {
     return this.#contexts.values()
+  }
+
+  /**
+   * The number of running at-least-once messages that no sender would repeat, as after an early `ack()`. An exactly-once
+   * run that has committed is done, and one that was aborted has failed already.
+   */
+  get unrepeatable(): number {
+    return this.#contexts.values().filter((run) => {
+      const isAcknowledged = run.handled && run.committed === undefined && run.inbound.timeout !== undefined
+      return (isAcknowledged || isUnrepeatable(run.inbound)) && !run.signal.aborted
+    }).length
   }
 
   /** Every run that has not ended. */

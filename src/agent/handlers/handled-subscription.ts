@@ -71,7 +71,7 @@ export class HandledSubscription implements HandlerSubscription {
     const detach = inbox.attach(this.#queue, () => {
       this.#isLeaving = true
       // A draining member of a queue group still takes its own node's publications.
-      if (options.queue === undefined) this.#inner.finish().catch(ignore)
+      if (options.queue === undefined) this.#inner.finishBacklog().catch(ignore)
     })
     const leave = (): void => void this.close().catch(ignore)
     this.#consumed = this.#consume().finally(() => {

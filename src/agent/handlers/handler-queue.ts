@@ -249,6 +249,16 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
     this.watchQueue()
   }
 
+  /** The number of matching items that wait in memory. */
+  count(matches: (item: J) => boolean): number {
+    let count = 0
+    this.extractAll((item) => {
+      if (matches(item)) count++
+      return false
+    })
+    return count
+  }
+
   /** The node is draining. From now on the queue keeps only the items that would otherwise fail. */
   leave(): void {
     this.#leaving = true

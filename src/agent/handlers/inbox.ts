@@ -14,7 +14,7 @@ import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import { CallerQueue } from '../mailbox/caller-queue.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from '../types.ts'
-import { isCall, isMovable, reject, type WorkItem } from '../work-item.ts'
+import { isCall, isMovable, isUnrepeatable, reject, type WorkItem } from '../work-item.ts'
 import { DEFAULT_MAX_DURATION_MS } from './handler-queue.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
@@ -323,6 +323,16 @@ export class Inbox {
     return this.active > 0 || [...this.#queues()].some((queue) => queue.length > 0)
   }
 
+  /** The number of queued at-least-once messages that no sender would repeat. */
+  get unrepeatable(): number {
+    let count = this.#arrivals?.filter(isUnrepeatable).length ?? 0
+    this.#early.extract((item) => {
+      if (isUnrepeatable(item)) count++
+      return false
+    })
+    return this.#receiverQueues().reduce((sum, queue) => sum + queue.count(isUnrepeatable), count)
+  }
+
   /** Whether a closed agent still has handlers to wait for. */
   get finishing(): boolean {
     return this.active > 0 && !this.#host.handling.stopped
@@ -392,7 +402,7 @@ export class Inbox {
     yield* this.#subscribers?.keys() ?? []
   }
 
-  *#receiverQueues(): Iterable<ReceiverQueue> {
+  *#receiverQueues(): Generator<ReceiverQueue> {
     yield* this.#receivers.values()
     if (this.#receiver !== undefined) yield this.#receiver
   }

@@ -46,6 +46,7 @@ export interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'inva
   clock: Clock
   resolver: Resolver
   delivery: DeliveryService
+  store: () => { readonly durable: boolean }
   jobs: JobSubmissions
   caller: Caller
   pubsub: PubSub
@@ -82,6 +83,7 @@ export function agentNode(components: AgentNodeComponents): AgentNode {
       template.replicated
         ? jobs.submit(template, data, overrides, when)
         : delivery.scheduler.schedule(template, data, overrides, when),
+    hasDisk: () => components.store().durable,
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
     jobResult: (agent, type, id, options) => jobs.result(agent, type, id, options),
     jobs: jobs.api(),

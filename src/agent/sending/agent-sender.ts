@@ -37,7 +37,10 @@ export class AgentSender {
         : orderedOverrides(this.#node.clock, template, options, sequence)
     if (options.signal?.aborted) throw aborted(options.signal)
     if (isScheduled(options)) {
-      return this.#node.schedule(template, data, overrides, scheduleOf(options, this.#node.clock.now()))
+      // The call resolves long before the delivery, so the message is durable by default wherever it can be.
+      const isStored = options.durable === undefined && template.delivery !== 'at-most-once' && this.#node.hasDisk()
+      const scheduled = isStored ? this.#templates.for(target, { ...options, durable: true }) : template
+      return this.#node.schedule(scheduled, data, overrides, scheduleOf(options, this.#node.clock.now()))
     }
     return template.delivery === 'at-most-once'
       ? this.#node.post(template, data, overrides)

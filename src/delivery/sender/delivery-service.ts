@@ -190,6 +190,15 @@ export class DeliveryService {
     await Promise.all([this.#atLeastOnce.drained(), this.#dispatcher.drained(), this.#atMostOnce.drained()])
   }
 
+  /** The accepted work that exists only in this process's memory, and that no caller has seen fail. */
+  get abandoned(): { messages: number; delayedMessages: number; deadLetters: number } {
+    return {
+      messages: this.#atLeastOnce.runner.outbox.size + this.#dispatcher.volatile,
+      delayedMessages: this.scheduler.volatile,
+      deadLetters: this.#components.store().durable ? 0 : this.#deadLetterStore.unreported
+    }
+  }
+
   /** Whether a handler is running a message that would be lost with this process. */
   get awaitsHandler(): boolean {
     return this.#atLeastOnce.runner.awaitsHandler || this.#dispatcher.runner.awaitsHandler

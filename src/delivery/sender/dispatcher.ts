@@ -50,7 +50,6 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
   readonly #loader: OutboxLoader
   readonly #precharges = new TokenBucket(PRECHARGE_BURST, 0)
   #idle: PromiseWithResolvers<void> | undefined
-  /** Unsettled messages that are not durable. */
   #volatile = 0
   #pumping = false
 
@@ -72,6 +71,11 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
     if (this.#isDrained) return Promise.resolve()
     this.#idle ??= Promise.withResolvers()
     return this.#idle.promise
+  }
+
+  /** The number of unsettled messages that are not durable. */
+  get volatile(): number {
+    return this.#volatile
   }
 
   get #isDrained(): boolean {

@@ -174,9 +174,9 @@ export class LocalOutbox implements WriteAheadOwner {
 
   /** Turns the message into a dead letter. Resolves with false if the node stopped first. */
   async deadLetter(send: TrackedSend, code: string, error: unknown): Promise<boolean> {
-    const { template, draft, attempts, copy, numbering } = send
+    const { template, draft, attempts, copy, numbering, resent } = send
     if (copy.deferred) this.#ahead.flush()
-    const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering }, code, error)
+    const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering, resent }, code, error)
     if (kept && numbering.storedClaim !== numbering.claim) this.#components.numbers.forgetFormer(numbering)
     return kept
   }

@@ -15,6 +15,10 @@ export type GossipInput =
   | { kind: 'receive'; from: string; message: RumourMessage }
   /** A local listener was added, so unexpired rumours should be fetched. */
   | { kind: 'listen' }
+  /** `spread()` has resolved for one rumour of the packet. */
+  | { kind: 'accepted'; packet: Packet }
+  /** The node is stopping, and asks these peers to show that they have every unexpired packet. */
+  | { kind: 'hand-over'; peers: readonly string[] }
   /** The round timer fired. `peers` are the connected members. */
   | { kind: 'round'; peers: readonly string[] }
 
@@ -34,6 +38,9 @@ export type GossipEffect =
  * fingerprint to random peers. If it differs, both sides exchange the unexpired packets that the other lacks. A round
  * involves `fanout` peers after a new packet and one peer otherwise. A packet that arrived by repair is probably
  * missing elsewhere too, so it brings the next round forward. Rounds stop once all rumours have expired.
+ *
+ * A stopping node sends its digest instead of a fingerprint, so that the peer always answers with its own. That
+ * digest either confirms the packets or fetches them.
  */
 export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #options: GossipOptions
@@ -46,6 +53,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   /** Monotonic time in ms. */
   #askedAt = Number.NEGATIVE_INFINITY
   #roundAt = Number.NEGATIVE_INFINITY
+  /** Set once the node is stopping: the peers whose latest digest had every unexpired packet. */
+  #heirs: Set<string> | undefined
 
   constructor(options: Partial<GossipOptions>, random: Random) {
     this.#options = { ...DEFAULT_GOSSIP_OPTIONS, ...options }
@@ -58,6 +67,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     this.#sink = sink
     switch (input.kind) {
       case 'spread':
+        this.#heirs?.clear()
         this.#take(input.packet, 0, 0, input.audience)
         if (input.audience !== 'all') this.#wakeSoon()
         break
@@ -70,6 +80,13 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
       case 'listen':
         this.#fanout = Math.max(this.#fanout, this.#options.fanout)
         this.#wakeSoon()
+        break
+      case 'accepted':
+        this.#rumours.accept(input.packet)
+        break
+      case 'hand-over':
+        this.#heirs ??= new Set()
+        for (const peer of input.peers) this.#ask(peer, true)
         break
       case 'round':
         this.#round(input.peers)
@@ -90,9 +107,14 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.bytesOf(origin, life)
   }
 
-  /** Whether an unexpired local rumour has not yet been sent to any peer. */
-  get hasUnsent(): boolean {
-    return this.#rumours.hasUnsent
+  /** The number of accepted, unexpired rumours that no peer is known to have. */
+  unconfirmed(now: number): number {
+    return this.#rumours.unconfirmed(now)
+  }
+
+  /** Whether the peer has yet to show that it has every unexpired packet. */
+  awaitsHandOver(peer: string, now: number): boolean {
+    return this.#heirs?.has(peer) !== true && this.#rumours.unexpired(now).next().done !== true
   }
 
   oldestOf(origin: string, life: number): number | undefined {
@@ -107,8 +129,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     // A relay could overstate the age, so an expired packet is not recorded as seen.
     if (until <= this.#now) return
     const restsUntil = audience === 'all' ? this.#now + interval / 2 : this.#now
-    const sent = audience !== 'none'
-    const forgotten = this.#rumours.add({ packet, hops, until, repairAfter: restsUntil, sent }, this.#now)
+    const live = { packet, hops, until, repairAfter: restsUntil, isConfirmed: false, accepted: 0 }
+    const forgotten = this.#rumours.add(live, this.#now)
     if (forgotten > 0) this.#sink.push({ kind: 'forgotten', packets: forgotten })
     this.#sink.push({ kind: 'deliver', packet, hops })
     this.#fanout = Math.max(this.#fanout, packet.fanout)
@@ -118,7 +140,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   #receive(from: string, message: RumourMessage): void {
     switch (message.kind) {
       case 'compare':
-        if (message.sum !== this.#rumours.sum(this.#now)) this.#askBack(from)
+        if (message.sum === this.#rumours.sum(this.#now)) this.#rumours.confirmAll(this.#now)
+        else this.#askBack(from)
         break
       case 'digest':
         this.#answer(from, message)
@@ -142,7 +165,9 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   }
 
   #answer(to: string, digest: Digest): void {
-    for (const message of this.#rumours.lacking(digest, this.#now, this.#options.repairBytes)) {
+    if (this.#rumours.confirm(digest, this.#now)) this.#heirs?.add(to)
+    const isStopping = this.#heirs !== undefined
+    for (const message of this.#rumours.lacking(digest, this.#now, this.#options.repairBytes, isStopping)) {
       this.#sink.push({ kind: 'send', to, message })
     }
     if (digest.reply) this.#ask(to, false)

@@ -13,8 +13,10 @@ export interface LiveRumour {
   readonly until: number
   /** Repairs omit the packet until this monotonic time, because the broadcast may still deliver it. */
   readonly repairAfter: number
-  /** Whether it has been sent to a peer. */
-  sent: boolean
+  /** Whether a peer is known to have it. */
+  isConfirmed: boolean
+  /** The number of its rumours whose `spread()` has resolved on this node. */
+  accepted: number
 }
 
 /** The packets received from one incarnation of one node. */
@@ -65,7 +67,7 @@ export class RumourStore {
   /** Stores a new packet. Returns the number of packets evicted for it. */
   add(live: LiveRumour, now: number): number {
     const { packet } = live
-    const crowdedOut = this.#evictIncarnation(packet)
+    const crowdedOut = this.#evictIncarnation(packet, now)
     const state = this.#stateOf(packet)
     state.heard.add(packet.number)
     // Packets that have expired at their origin need no repair.
@@ -96,9 +98,34 @@ export class RumourStore {
     return this.#origins.get(keyOf(origin, life))?.bytes ?? 0
   }
 
-  /** Whether a stored local packet has not yet been sent to any peer. */
-  get hasUnsent(): boolean {
-    return this.#origins.values().some(({ live }) => live.values().some(({ hops, sent }) => hops === 0 && !sent))
+  /** Notes that `spread()` has resolved for one of the packet's rumours. */
+  accept({ origin, life, number }: Packet): void {
+    const live = this.#origins.get(keyOf(origin, life))?.live.get(number)
+    if (live !== undefined) live.accepted++
+  }
+
+  /** The number of accepted, unexpired rumours that no peer is known to have. */
+  unconfirmed(now: number): number {
+    return this.unexpired(now).reduce((sum, { isConfirmed, accepted }) => (isConfirmed ? sum : sum + accepted), 0)
+  }
+
+  /** Notes the packets that a peer has. Returns whether it has every unexpired one. */
+  confirm({ lives }: Pick<Digest, 'lives'>, now: number): boolean {
+    const theirs = heardIn(lives)
+    let hasAll = true
+    for (const [key, state] of this.#origins) {
+      const heard = theirs.get(key)
+      for (const live of state.live.values()) {
+        if (heard?.has(live.packet.number)) live.isConfirmed = true
+        else if (live.until > now) hasAll = false
+      }
+    }
+    return hasAll
+  }
+
+  /** Notes that a peer has seen the same packets as this node. */
+  confirmAll(now: number): void {
+    for (const live of this.unexpired(now)) live.isConfirmed = true
   }
 
   /** The number of the first packet still stored for the incarnation. */
@@ -124,19 +151,19 @@ export class RumourStore {
   }
 
   /**
-   * Yields up to `bytes` of packets that the digest's sender lacks, except those that the broadcast may still deliver.
+   * Yields up to `bytes` of packets that the digest's sender lacks, except those that the broadcast may still deliver
+   * unless `isEager`.
    */
-  *lacking({ lives }: Digest, now: number, bytes: number): Generator<Relayed> {
-    const theirs = new Map(lives.map(({ origin, life, heard }) => [keyOf(origin, life), new RangeSet([...heard])]))
+  *lacking({ lives }: Digest, now: number, bytes: number, isEager = false): Generator<Relayed> {
+    const theirs = heardIn(lives)
     let left = bytes
     for (const [key, state] of this.#origins) {
       const heard = theirs.get(key)
       for (const live of state.live.values()) {
         const { packet, hops, until, repairAfter } = live
-        if (repairAfter > now || until <= now || heard?.has(packet.number)) continue
+        if ((repairAfter > now && !isEager) || until <= now || heard?.has(packet.number)) continue
         if (left <= 0) return
         left -= sizeOf(live)
-        live.sent = true
         yield { kind: 'packet', packet, hops: hops + 1, age: Math.max(0, packet.ttl - (until - now)) }
       }
     }
@@ -144,8 +171,12 @@ export class RumourStore {
 
   *#compared(now: number): Generator<OriginState> {
     for (const state of this.#origins.values()) {
-      if (state.live.size > 0 || now - state.aliveAt < this.#lingerMs) yield state
+      if (this.#isCompared(state, now)) yield state
     }
+  }
+
+  #isCompared({ live, aliveAt }: OriginState, now: number): boolean {
+    return live.size > 0 || now - aliveAt < this.#lingerMs
   }
 
   #stateOf(packet: Packet): OriginState {
@@ -157,11 +188,15 @@ export class RumourStore {
     return state
   }
 
-  /** Evicts the least recent incarnation of the origin that has the most. Returns the number of packets evicted. */
-  #evictIncarnation({ origin, life }: Packet): number {
+  /**
+   * Evicts an incarnation whose packets have all expired, or else the least recent one of the origin that has the most.
+   * Returns the number of packets evicted.
+   */
+  #evictIncarnation({ origin, life }: Packet, now: number): number {
     if (this.#origins.size < MAX_LIVES || this.#origins.has(keyOf(origin, life))) return 0
-    const largest = this.#largestOrigin(() => 1)
-    const [key, state] = this.#origins.entries().find(([, { origin }]) => origin === largest)!
+    const idle = this.#origins.entries().find(([, state]) => !this.#isCompared(state, now))
+    const largest = idle === undefined ? this.#largestOrigin(() => 1) : undefined
+    const [key, state] = idle ?? this.#origins.entries().find(([, { origin }]) => origin === largest)!
     this.#origins.delete(key)
     this.#bytes -= state.bytes
     return state.live.size
@@ -193,6 +228,10 @@ export class RumourStore {
     state.bytes -= sizeOf(live)
     this.#bytes -= sizeOf(live)
   }
+}
+
+function heardIn(lives: readonly LifeDigest[]): Map<string, RangeSet> {
+  return new Map(lives.map(({ origin, life, heard }) => [keyOf(origin, life), new RangeSet([...heard])]))
 }
 
 function keyOf(origin: string, life: number): string {

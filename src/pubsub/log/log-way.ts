@@ -193,6 +193,11 @@ export class LogWay implements Way, WaySender<string> {
     return this.server.behind(this.log.newest).reduce((sum, { entries }) => sum + entries, 0)
   }
 
+  unsent(): number {
+    const readers = this.log.durable ? [] : this.server.behind(this.log.newest)
+    return readers.reduce((most, { peer, entries }) => (peer === this.#c.self ? most : Math.max(most, entries)), 0)
+  }
+
   /** Tells every reader how long the log is, once it is written. */
   async reportHead(): Promise<void> {
     await this.log.end()

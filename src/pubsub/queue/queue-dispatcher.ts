@@ -84,6 +84,7 @@ export class QueueDispatcher implements WaySender<string> {
   readonly #wakeUps = new Map<string, Timer>()
   #handoverAt: number | undefined
   #stopped = false
+  #lostByClosing = 0
 
   constructor(context: WayContext, log: RecentPublications, local: LocalMembers) {
     const { self, limits, sendMissed } = (this.#c = context)
@@ -137,6 +138,7 @@ export class QueueDispatcher implements WaySender<string> {
 
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
   lost(notice: Omit<Missed, 'reader'>): void {
+    if (notice.reason === 'closed') this.#lostByClosing += notice.messages
     this.#losses.add(notice, this.#c.clock.monotonic())
     this.#checkedLosses = -1
     const group = this.#groups.get(notice.queue)
@@ -298,6 +300,11 @@ export class QueueDispatcher implements WaySender<string> {
       const reason = `one idle member of queue group ${JSON.stringify(queue)} receives it`
       members.push({ peer, subscribers: 1, delivery, path: peer === this.#c.self ? 'local' : 'direct', reason })
     }
+  }
+
+  /** The number of at-least-once publications that were lost because a member or this dispatcher closed. */
+  get lostByClosing(): number {
+    return this.#lostByClosing
   }
 
   backlogs(): [queue: string, messages: number][] {

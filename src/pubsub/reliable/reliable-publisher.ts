@@ -65,6 +65,12 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
     return this.#streams.values().reduce((sum, stream) => sum + stream.unconfirmed, 0)
   }
 
+  /** The most publications that one receiver has yet to confirm, unless it can fetch them from the log after a restart. */
+  get unsent(): number {
+    if (this.#c.log.durable) return 0
+    return this.#streams.values().reduce((most, stream) => Math.max(most, stream.unconfirmedPublications), 0)
+  }
+
   /** Returns undefined if no peer has an at-least-once subscription to the topic. */
   targets(topic: string): ReliableRoute | undefined {
     const { view } = this.#c

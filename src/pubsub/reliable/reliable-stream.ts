@@ -1,6 +1,6 @@
 /** Drives the at-least-once stream to one peer: sending, probes and retransmission. */
 
-import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
+import { encodeNumbered, readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME, MAX_WINDOW_GROWTH } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
 import { AdaptiveWindow, MinRoundTrip } from '../../base/core/flow/adaptive-window.ts'
@@ -15,7 +15,7 @@ export interface ReliableStreamComponents extends WayContext {
   /** This node's incarnation. */
   epoch: number
   /** This node's publication log. */
-  log: Pick<PublicationLog, 'logId' | 'began' | 'newest'>
+  log: Pick<PublicationLog, 'logId' | 'began' | 'newest' | 'durable'>
 }
 
 /** Probes back off from `limits.tail`, up to 4 s by default. */
@@ -77,6 +77,13 @@ export class ReliableStream {
 
   get unconfirmed(): number {
     return this.#stream.unconfirmed
+  }
+
+  /** Unlike `unconfirmed`, it includes what is retained for an unreachable receiver. */
+  get unconfirmedPublications(): number {
+    let count = 0
+    for (const { batch } of this.#stream.unconfirmedBatches()) readBatch(batch, () => void count++)
+    return count
   }
 
   isFullWith(bytes: number): boolean {

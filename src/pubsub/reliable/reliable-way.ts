@@ -68,6 +68,7 @@ export function createReliableWay(context: WayContext, logs: LogWay, channels: C
       if (link.direction === 'outbound') publisher.unlinked(link.peer)
     },
     drain: () => publisher.unconfirmed,
+    unsent: () => publisher.unsent,
     stop() {
       pressure.stop()
       publisher.stop()

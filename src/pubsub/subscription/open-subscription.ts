@@ -142,6 +142,16 @@ export abstract class OpenSubscription<Loop extends object = object> implements 
     return (this.finishing ??= Promise.withResolvers()).promise
   }
 
+  /** The number of at-least-once messages that its handler has yet to finish, and that nothing would deliver again. */
+  get unhandled(): number {
+    return 0
+  }
+
+  /** Like `finish`, but the `unhandled` messages run first. */
+  finishBacklog(): Promise<void> {
+    return this.finish()
+  }
+
   /** Closes the subscription. The waiting loops or else the next one throw the error, so a retry loop cannot spin. */
   fail(error: MeshError): void {
     if (this.isClosed) return

@@ -115,6 +115,8 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   #latestPublisher = ''
   #queuedGaps = 0
   #forgotten: Promise<void> | undefined
+  /** Set by `finishBacklog`. The subscription takes no new messages, and closes once its queue is empty. */
+  #emptied: PromiseWithResolvers<void> | undefined
 
   constructor(request: SubscribeRequest, components: ReliableSubscriptionComponents) {
     super(request, components)
@@ -160,7 +162,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     offset?: LogOffset,
     feed: Settling | undefined = this.feed
   ): boolean {
-    if (this.isClosed) return false
+    if (this.isClosed || this.#emptied !== undefined) return false
     this.counts.received++
     const publication = { publisher, topic, bytes }
     if (publisher !== this.#latestPublisher) this.#publishers.add((this.#latestPublisher = publisher))
@@ -242,7 +244,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   }
 
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed: Settling): boolean {
-    if (this.isClosed) return false
+    if (this.isClosed || this.#emptied !== undefined) return false
     this.counts.received++
     return this.#receive({ publisher, topic, bytes }, offset, feed)
   }
@@ -437,6 +439,21 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? item.size : item.bytes.length)
     this.#shedding.settled()
     this.#relieve()
+    // Deferred, because the loop that has settled the message may be about to wait for the next.
+    if (this.#emptied !== undefined && this.unhandled === 0) queueMicrotask(() => this.finish().catch(() => {}))
+  }
+
+  override get unhandled(): number {
+    return this.#retries !== undefined && this.feed === undefined && !this.#isReplicated ? this.queued().queued : 0
+  }
+
+  get #isReplicated(): boolean {
+    return this.request.options.durable === 'replicated'
+  }
+
+  override finishBacklog(): Promise<void> {
+    if (this.unhandled === 0) return this.finish()
+    return (this.#emptied ??= Promise.withResolvers()).promise
   }
 
   #relieve(): void {
@@ -540,6 +557,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     this.request.closed(this)
     this.#components.pressure.release(this)
     const saved = this.#save()
+    this.#emptied?.resolve(saved)
     return this.handOver?.(saved) ?? saved
   }
 

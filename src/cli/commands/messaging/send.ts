@@ -71,7 +71,7 @@ export const send: Register = (program, cli) => {
     .option('--max-delay <ms>', 'the longest time by which --on-key replace or restart can put off the work', duration)
     .addOption(priorities())
     .option('--all', 'send to every instance and print a receipt for each')
-    .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h; add --durable to survive restarts', duration)
+    .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h', duration)
     .addOption(new Option('--at <time>', 'send it at this ISO 8601 time').argParser(dateTime).conflicts('delay'))
     .option('--ttl <ms>', 'the time after which the message expires', milliseconds)
     .option('--timeout <ms>', 'how long to wait for the receipt', milliseconds)

@@ -28,6 +28,8 @@ export interface StoredDeadLetter {
   readonly claim: Claim | undefined
   readonly peer: string
   readonly coordinated: string
+  /** The call that submitted the message had already resolved, so this letter is the only trace of the failure. */
+  readonly isUnreported?: boolean
 }
 
 const PREFIX = 'letters/'
@@ -52,6 +54,11 @@ export class DeadLetterStore {
 
   get size(): number {
     return this.#byId.size
+  }
+
+  /** The number of this process's letters whose failure no caller has seen. */
+  get unreported(): number {
+    return this.list(undefined).filter(({ isUnreported }) => isUnreported).length
   }
 
   async load(unreadable: (record: string, error: unknown) => void): Promise<void> {
@@ -85,14 +92,26 @@ export class DeadLetterStore {
     head: DeadLetterHeader,
     draft: Draft,
     claim: Claim | undefined,
-    others: readonly Change[]
+    others: readonly Change[],
+    isUnreported = false
   ): Promise<{ id: string; gone: StoredDeadLetter[] }> {
     const id = this.#freeId(head.id)
     const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
     const gone = this.#evict()
     const { agent, peer, coordinated = '' } = head
     const owner = ownerOf(head, draft)
-    const entry = { id, record, body: head.body?.[0], agent, owner, name: idDigestOf(draft), claim, peer, coordinated }
+    const entry = {
+      id,
+      record,
+      body: head.body?.[0],
+      agent,
+      owner,
+      name: idDigestOf(draft),
+      claim,
+      peer,
+      coordinated,
+      isUnreported
+    }
     this.putBack(entry)
     const changes = gone.flatMap(deletionOf)
     changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })

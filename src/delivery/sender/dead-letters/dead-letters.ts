@@ -101,6 +101,8 @@ export interface Undelivered {
   readonly attempts: number
   readonly copy?: Pick<StoredCopy, 'key'> & Partial<Pick<StoredCopy, 'body' | 'replaces'>>
   readonly numbering?: Numbering
+  /** See `TrackedSend.resent`. */
+  readonly resent?: boolean
 }
 
 export type LetterQuery = NonNullable<Parameters<DeadLetters['list']>[0]>
@@ -191,7 +193,7 @@ export class DeadLetterQueue implements DeadLetters {
     if (this.#components.store().version(key) !== 0) head.body = [key, draft.extra?.sequence ?? 0]
     // The new letter becomes the only owner of the body.
     if (body !== undefined) others.push({ key: record, value: undefined }, ...replaces)
-    await this.#add(head, draft, claim, others)
+    await this.#add(head, draft, claim, others, lost.resent)
   }
 
   /** Stores the failed item of a stage with `onError: 'dead-letter'`. Never rejects. */
@@ -213,7 +215,7 @@ export class DeadLetterQueue implements DeadLetters {
     const letter = { ...reader, code: error.code, reason: error.message, attempts }
     try {
       const head = { ...letter, id: message.id, peer: '', number: 0, topic: message.routing!.topic }
-      await this.#add(head, Draft.of(message.outgoing()), undefined, [])
+      await this.#add(head, Draft.of(message.outgoing()), undefined, [], true)
     } catch (cause) {
       this.#reportStoreFailure(letter, cause)
     }
@@ -223,10 +225,11 @@ export class DeadLetterQueue implements DeadLetters {
     given: Omit<DeadLetterHeader, 'at'>,
     draft: Draft,
     claim: Claim | undefined,
-    others: readonly Change[]
+    others: readonly Change[],
+    isUnreported = false
   ): Promise<void> {
     const { letterStore, clock } = this.#components
-    const { id, gone } = await letterStore.add({ ...given, at: clock.now() }, draft, claim, others)
+    const { id, gone } = await letterStore.add({ ...given, at: clock.now() }, draft, claim, others, isUnreported)
     this.kept({ ...given, id }, draft, gone)
   }
 

@@ -209,7 +209,7 @@ export class ScheduledHandoff {
   /** Stores a dead letter, which adopts `record`. At-most-once messages get an event instead. */
   async #reportLoss({ template, draft }: Copy, error: unknown, record = ''): Promise<void> {
     if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
-    const lost = { template, draft, attempts: 0, copy: { key: record } }
+    const lost = { template, draft, attempts: 0, copy: { key: record }, resent: true }
     await this.#components.letters.addMessage(lost, codeOf(error), error)
   }
 

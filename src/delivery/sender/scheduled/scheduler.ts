@@ -66,6 +66,12 @@ export class Scheduler implements HandoffOwner {
     return this.#shares.total
   }
 
+  /** The number of pending sends that are neither stored nor at most once. */
+  get volatile(): number {
+    return this.#pending.values().filter(({ template }) => !template.durable && template.delivery !== 'at-most-once')
+      .length
+  }
+
   /** The pending sends, or those with this id, in lists that each start with the earliest. */
   upcoming(id: string | undefined): Iterable<ScheduledSend>[] {
     if (id === undefined) return this.#timetable.upcoming()
@@ -165,7 +171,7 @@ export class Scheduler implements HandoffOwner {
       const { durable, name } = send.template
       if (!durable) lost.set(name, (lost.get(name) ?? 0) + 1)
     }
-    const message = 'The node stopped before these messages were sent. Use durable: true to keep them across restarts.'
+    const message = 'The node stopped before these messages were sent. Only durable messages survive a restart.'
     for (const [agent, count] of lost) {
       this.#components.emit({ kind: 'scheduled-dropped', agent, count, code: 'ERR_STOPPED', message })
     }
