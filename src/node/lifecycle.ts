@@ -132,10 +132,11 @@ export class Lifecycle {
 
   /** Whether stopping now would fail a job: one that runs here, or one that this node or a gateway's client awaits. */
   get hasRunningJobs(): boolean {
-    const { agents, pubsub, caller, delivery, jobs, platform } = this.#services
+    const { agents, pubsub, pipelines, caller, delivery, jobs, platform } = this.#services
     return (
       agents.inboxes().some((inbox) => inbox.active > 0) ||
       pubsub.busy ||
+      pipelines.busy ||
       caller.outstanding > 0 ||
       delivery.awaitsHandler ||
       jobs.busy ||
@@ -149,6 +150,7 @@ export class Lifecycle {
     const handOvers = (services.platform.gateways ?? []).flatMap((gateway) => gateway.handOver?.() ?? [])
     if (handOvers.length > 0) await Promise.all(handOvers)
     services.caller.beginDrain()
+    services.pipelines.beginDrain()
     services.links.reconnections.drain()
     services.monitoring.drain()
     this.#readiness.stopping()

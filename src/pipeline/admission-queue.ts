@@ -1,7 +1,7 @@
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Cancellable } from '../base/cancellation.ts'
 
-/** A FIFO queue of producers waiting for pipeline capacity. New producers never overtake waiting ones. */
+/** A FIFO queue of `send()` calls that wait for pipeline capacity. New calls never overtake waiting ones. */
 export class AdmissionQueue {
   readonly #hasCapacity: () => boolean
   readonly #waiting = new Set<{ enter: () => void; refuse: (error: MeshError) => void }>()

@@ -1,6 +1,5 @@
 /** Implements the pipelines' port with the node's request and agent services. */
 
-import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import { abortable } from '../base/deadline.ts'
@@ -20,7 +19,7 @@ export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
-  router: Pick<Router, 'has' | 'group' | 'itemSucceeded' | 'itemFailed' | 'outliersOf'>
+  router: Pick<Router, 'group' | 'itemSucceeded' | 'itemFailed' | 'outliersOf'>
   stalls: { readonly held: HeldItems }
   clock: Clock
   agents: Pick<AgentManager, 'register'>
@@ -68,7 +67,6 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
           return signal.aborted
         },
         ...probe,
-        isOrdered: true,
         patience: 0,
         release: () => released.resolve()
       })
@@ -83,10 +81,6 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
     acquit: (agent, charges) => acquitSurvivors(charges, router.group(agent), clock.monotonic(), limits.failureTimeout),
     wasGone: (member, ms) => wasAlreadyGone(member, ms, limits.failureTimeout),
     host: async (name, handlers, wait = {}) => {
-      if (router.has(name)) {
-        const message = `"${name}" is already hosted in the mesh. Use node.pipelines.get() to send to it, or choose another id.`
-        throw new MeshError('ERR_ALREADY_REGISTERED', message, { details: { agent: name } })
-      }
       const agent = await agents.register(name, {}, wait)
       // Leave queueing and rejection to the pipeline's own limits.
       for (const [type, handler] of Object.entries(handlers))

@@ -38,9 +38,7 @@ export function createPipelines({ limits }: { limits: Limits }, components: Comp
     clock,
     rng,
     record: (owner, pipeline) => items.record(owner, pipeline),
-    events: (event) => {
-      emit(event)
-      if (event.kind === 'pipeline-dead-letter') void delivery.letters.addItem(event)
-    }
+    events: emit,
+    letters: delivery.letters
   })
 }

@@ -7,6 +7,7 @@ import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
 import { DEFAULT_MAX_RETRIES } from '../base/core/retry.ts'
 import type { Clock, RandomSource, Timer } from '../base/ports.ts'
+import { discardSource, sourceIn } from '../base/source.ts'
 import type { Charges, Outcome } from '../delivery/core/failure-policy.ts'
 import { lossOf } from '../delivery/core/worker-loss.ts'
 import { outcomeOfRequest } from '../delivery/requests/failover.ts'
@@ -17,19 +18,26 @@ import { PipelineMachine } from './core/machine.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan } from './core/types.ts'
 import { Latencies } from './latency.ts'
 import type { PipelinePlan } from './options.ts'
-import type { PipelineEvent, PipelinePort } from './port.ts'
+import type { LetterStore, PipelineEvent, PipelinePort } from './port.ts'
 
 /** The submitter of an item. It receives exactly one outcome. Its methods must not throw. */
 export interface ItemOwner {
   /** The parent trace of the stage calls. If undefined, the item starts a new trace. */
   readonly trace: TraceContext | undefined
-  /** The result occupies a pipeline slot until `release` is called. */
   finished(sequence: number, value: unknown): void
   lost(sequence: number, reason: 'skipped' | 'dead-lettered', loss: Loss): void
-  /** The pipeline stopped because of `loss`, or was closed. */
+  /** The item, or another one of its batch, has failed with `loss`. Without `loss`, the pipeline was closed. */
   stopped(sequence: number, loss: Loss | undefined, error: MeshError): void
   /** The owner cancelled the item. */
   withdrawn?(): void
+}
+
+/** A `process()` loop. Its items keep their order, and they fail together. */
+export interface BatchOwner extends ItemOwner {
+  /** A drain waits for the handler that runs this loop. */
+  readonly isInHandler: boolean
+  /** Enters no more items. Unless its source has ended, the loop throws `error` after the results of those in flight. */
+  interrupt(error: MeshError): void
 }
 
 export interface DriverComponents {
@@ -38,6 +46,7 @@ export interface DriverComponents {
   rng: RandomSource
   /** Emits a node event. Must not throw. */
   events: (event: PipelineEvent) => void
+  letters: LetterStore
   /** Wraps an item's owner with a span when tracing is enabled. */
   record?: ((owner: ItemOwner, pipeline: string) => ItemOwner) | undefined
 }
@@ -47,6 +56,12 @@ interface ItemContext {
   readonly owner: ItemOwner
   readonly correlation: string
   readonly trace: TraceContext
+  /** It came from `send()`. */
+  readonly isSingle: boolean
+  /** Set if the item is a stream. */
+  readonly stream: unknown
+  /** A failing pool has released it for its next call. */
+  isReleased: boolean
 }
 
 export class PipelineDriver {
@@ -57,11 +72,15 @@ export class PipelineDriver {
   readonly #port: PipelinePort
   readonly #clock: Clock
   readonly #events: (event: PipelineEvent) => void
+  readonly #letters: LetterStore
   readonly #record: DriverComponents['record']
   readonly #latencies = new Latencies()
   /** Distinguishes this run of the pipeline from earlier ones. See protocols/pipeline. */
   readonly #run: string
   readonly #items = new Map<number, ItemContext>()
+  readonly #batches = new Set<BatchOwner>()
+  /** The writes of dead letters that are in progress. */
+  readonly #writes = new Set<Promise<void>>()
   readonly #calls = new Map<number, Cancellation>()
   readonly #timers = new Map<number, Timer>()
   /** The items that have lost a worker more than once and wait for their next call. */
@@ -71,35 +90,57 @@ export class PipelineDriver {
   readonly #withdrawn: number[] = []
   #performing = false
   #completed = 0
+  #nextBatch = 0
+  /** The items of `send()` calls. They share one `highWatermark`, and each batch has its own. */
+  #singles = 0
   #onIdle: (() => void)[] = []
   #onReconfigured: (() => void)[] = []
 
   constructor(id: string, { stages, highWatermark }: PipelinePlan, components: DriverComponents) {
-    const { port, clock, rng, events, record } = components
+    const { port, clock, rng, events, letters, record } = components
     this.id = id
     this.highWatermark = highWatermark
     this.#port = port
     this.#clock = clock
     this.#events = events
+    this.#letters = letters
     this.#record = record
     this.#run = Buffer.from(rng.bytes(8)).toString('hex')
-    this.#machine = new PipelineMachine({ stages, highWatermark, random: () => rng.random() })
-    this.admission = new AdmissionQueue(() => this.#machine.capacity > 0)
+    this.#machine = new PipelineMachine({ stages, random: () => rng.random() })
+    this.admission = new AdmissionQueue(() => this.#singles < highWatermark)
   }
 
-  /** Adds an item. There must be capacity, so call it through the admission queue. `submitter` is another node. */
-  enter(value: unknown, given: ItemOwner, submitter?: string): number {
+  get nextSequence(): number {
+    return this.#machine.nextSequence
+  }
+
+  /** Whether an item is in flight, or its dead letter is being stored. */
+  get busy(): boolean {
+    return !this.#machine.idle || this.#writes.size > 0
+  }
+
+  /** Returns the id under which the owner's items enter. */
+  openBatch(owner: BatchOwner): number {
+    if (this.admission.closed === undefined) this.#batches.add(owner)
+    else owner.interrupt(this.admission.closed)
+    return this.#nextBatch++
+  }
+
+  closeBatch(owner: BatchOwner): void {
+    this.#batches.delete(owner)
+  }
+
+  /** Adds an item. Without `batch`, call it through the admission queue. */
+  enter(value: unknown, given: ItemOwner, batch?: number): number {
     const sequence = this.#machine.nextSequence
     const owner = this.#record?.(given, this.id) ?? given
     const correlation = `${this.#run}/${sequence}`
-    this.#items.set(sequence, { owner, correlation, trace: owner.trace ?? rootTrace(correlation, false) })
-    this.#handle({ kind: 'enter', value, submitter })
+    const trace = owner.trace ?? rootTrace(correlation, false)
+    const isSingle = batch === undefined
+    if (isSingle) this.#singles++
+    this.#items.set(sequence, { owner, correlation, trace, isSingle, stream: sourceIn(value), isReleased: false })
+    this.#handle({ kind: 'enter', value, batch })
     return sequence
-  }
-
-  /** Frees the slot of a consumed result. */
-  release(): void {
-    this.#handle({ kind: 'release' })
   }
 
   /** Cancels an item. Its owner receives no further outcome. */
@@ -116,10 +157,19 @@ export class PipelineDriver {
     for (const sequence of this.#withdrawn.splice(0).sort((a, b) => b - a)) this.#handle({ kind: 'withdraw', sequence })
   }
 
+  /** Interrupts the loops that no handler runs. An endless source would keep this node's agents busy throughout a drain. */
+  beginDrain(error: MeshError): void {
+    for (const batch of this.#batches) if (!batch.isInHandler) batch.interrupt(error)
+  }
+
   /** Refuses new items with `error`. Resolves when the items in flight and those waiting for room have finished. */
   async drain(error: MeshError): Promise<void> {
     this.admission.stopAdmitting(error)
-    while (!this.#machine.idle) await this.idle()
+    for (const batch of this.#batches) batch.interrupt(error)
+    while (this.busy) {
+      if (this.#machine.idle) await Promise.all(this.#writes)
+      else await new Promise<void>((resolve) => this.#onIdle.push(resolve))
+    }
   }
 
   /** Resolves when the previous stages have drained. */
@@ -131,14 +181,10 @@ export class PipelineDriver {
     return new Promise((resolve) => this.#onReconfigured.push(resolve))
   }
 
-  /** Resolves when nothing is in flight. */
-  idle(): Promise<void> {
-    if (this.#machine.idle) return Promise.resolve()
-    return new Promise((resolve) => this.#onIdle.push(resolve))
-  }
-
-  /** Cancels the items in flight. Their owners receive `error`. */
+  /** Refuses all items, and cancels those in flight. Their owners receive `error`. */
   abort(error: MeshError): void {
+    this.admission.close(error)
+    for (const batch of this.#batches) batch.interrupt(error)
     const unfinished = this.#machine.unfinished()
     this.#handle({ kind: 'abort' })
     for (const sequence of unfinished) this.#disown(sequence)?.stopped(sequence, undefined, error)
@@ -150,7 +196,7 @@ export class PipelineDriver {
       id: this.id,
       entered: this.#machine.nextSequence,
       completed: this.#completed,
-      inFlight: this.#machine.unfinished().length,
+      inFlight: this.#machine.inFlight,
       highWatermark: this.highWatermark,
       stages
     }
@@ -162,7 +208,11 @@ export class PipelineDriver {
     if (this.#performing) return
     this.#performing = true
     try {
-      for (let i = 0; i < this.#effects.length; i++) this.#perform(this.#effects[i]!)
+      let i = 0
+      do {
+        while (i < this.#effects.length) this.#perform(this.#effects[i++]!)
+        if (this.admission.waiting > 0) this.admission.open()
+      } while (i < this.#effects.length)
     } finally {
       this.#effects.length = 0
       this.#performing = false
@@ -172,7 +222,7 @@ export class PipelineDriver {
   #perform(effect: PipelineEffect): void {
     switch (effect.kind) {
       case 'call':
-        void this.#call(effect)
+        if (!this.#hold(effect)) void this.#call(effect)
         break
       case 'cancel': {
         const call = this.#calls.get(effect.sequence)
@@ -181,28 +231,29 @@ export class PipelineDriver {
         break
       }
       case 'set-timer':
-        this.#setTimer(effect.sequence, effect.delay)
+        this.#timers.set(
+          effect.sequence,
+          this.#clock.after(effect.delay, () => this.#endPause(effect.sequence))
+        )
         break
       case 'cancel-timer':
         this.#timers.get(effect.sequence)?.cancel()
         this.#timers.delete(effect.sequence)
         break
       case 'result':
-        this.#finish(effect.sequence, effect.value)
+        this.#completed++
+        this.#disown(effect.sequence)?.finished(effect.sequence, effect.value)
         break
       case 'skipped':
-      case 'dead-lettered':
-        this.#report(effect.kind, effect.loss)
+        this.#events({ kind: 'pipeline-skipped', ...this.#failureOf(effect.loss) })
         this.#disown(effect.loss.sequence)?.lost(effect.loss.sequence, effect.kind, effect.loss)
         break
+      case 'dead-lettered':
       case 'poisoned':
-        this.#report('dead-lettered', effect.loss)
+        this.#deadLetter(effect.loss, effect.kind)
         break
       case 'stopped':
         this.#stop(effect.loss, effect.unfinished)
-        break
-      case 'room':
-        this.admission.open()
         break
       case 'idle':
         for (const resolve of this.#onIdle.splice(0)) resolve()
@@ -210,6 +261,30 @@ export class PipelineDriver {
       case 'reconfigured':
         for (const resolve of this.#onReconfigured.splice(0)) resolve()
     }
+  }
+
+  /** While the stage's pool is failing, pauses the item until the pool releases it. Its slot goes to other batches. */
+  #hold({ sequence, attempt, stage, charges }: PipelineEffect & { kind: 'call' }): boolean {
+    const item = this.#items.get(sequence)
+    if (item === undefined) return false
+    if (item.isReleased) return (item.isReleased = false)
+    const cancellation = new Cancellation()
+    const probe = {
+      runs: attempt - 1,
+      isLast: charges?.isLast(stage.retries) ?? stage.retries === 0,
+      isOrdered: !item.isSingle,
+      followers: () => this.#machine.queuedAt(sequence)
+    }
+    const held = this.#port.hold?.(this.id, stage, probe, cancellation)
+    if (held === undefined) return false
+    this.#timers.set(sequence, { cancel: () => cancellation.abort(undefined) })
+    this.#handle({ kind: 'held', sequence, attempt })
+    const release = (): void => {
+      item.isReleased = true
+      this.#endPause(sequence)
+    }
+    held.then(release, () => {})
+    return true
   }
 
   async #call(effect: PipelineEffect & { kind: 'call' }): Promise<void> {
@@ -231,13 +306,6 @@ export class PipelineDriver {
       queueMicrotask(() => this.#handle({ kind: 'acquitted', sequence }))
     }
     try {
-      const probe = {
-        runs: attempt - 1,
-        isLast: charges?.isLast(stage.retries) ?? stage.retries === 0,
-        followers: () => this.#machine.queuedAt(sequence)
-      }
-      const held = this.#port.hold?.(this.id, stage, probe, cancellation)
-      if (held !== undefined) await held
       const { data } = await this.#port.request(stage.agent, value, {
         type: stage.name,
         routing: { pattern: 'pipeline', pipeline: this.id, correlation },
@@ -257,8 +325,10 @@ export class PipelineDriver {
       input = { kind: 'succeeded', sequence, attempt, value: data }
     } catch (error) {
       const wasGone = member !== undefined && this.#port.wasGone?.(member, this.#clock.monotonic() - sentAt) === true
-      const outcome = outcomeOfStage(error, wasGone, member?.withdrawn === true)
-      if (member !== undefined && outcome === 'failed' && !cancellation.aborted)
+      const cause = outcomeOfStage(error, wasGone, member?.withdrawn === true)
+      // The request has read or closed a stream, so it would refuse a retry, and that refusal would hide this error.
+      const outcome = sourceIn(value) === undefined ? cause : 'refused'
+      if (member !== undefined && cause === 'failed' && !cancellation.aborted)
         this.#port.judge?.(this.id, stage, member, sentAt, correlation)
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
       // A gateway that reports a lost worker is alive itself, so each report counts.
@@ -285,27 +355,27 @@ export class PipelineDriver {
     this.#handle(input, now)
   }
 
-  #setTimer(sequence: number, delay: number): void {
-    const timer = this.#clock.after(delay, () => {
-      this.#timers.delete(sequence)
-      this.#handle({ kind: 'timer', sequence })
+  #endPause(sequence: number): void {
+    this.#timers.delete(sequence)
+    this.#handle({ kind: 'timer', sequence })
+  }
+
+  /** An item counts as dead-lettered only once its letter is stored. Otherwise it fails, as a stream always does. */
+  #deadLetter(loss: Loss, kind: 'dead-lettered' | 'poisoned'): void {
+    const { sequence, stage, item, input } = loss
+    const letter = { ...this.#failureOf(loss), agent: stage.agent, item, input }
+    // A loop just omits the item, whereas `send()` rejects. The stage's own policy reports a poison item.
+    const isUnreported = kind === 'dead-lettered' && this.#items.get(sequence)?.isSingle === false
+    const owner = kind === 'poisoned' ? undefined : this.#disown(sequence)
+    const kept = sourceIn(item) === undefined ? this.#letters.addItem(letter, isUnreported) : Promise.resolve(false)
+    const reported = kept.then((isKept) => {
+      this.#writes.delete(reported)
+      if (isKept) {
+        this.#events({ kind: 'pipeline-dead-letter', ...letter })
+        owner?.lost(sequence, 'dead-lettered', loss)
+      } else owner?.stopped(sequence, loss, lossError(this.id, 'stopped', loss, [sequence]))
     })
-    this.#timers.set(sequence, timer)
-  }
-
-  #finish(sequence: number, value: unknown): void {
-    this.#completed++
-    const owner = this.#disown(sequence)
-    // The item was withdrawn after the machine emitted its result.
-    if (owner === undefined) this.release()
-    else owner.finished(sequence, value)
-  }
-
-  #report(reason: 'skipped' | 'dead-lettered', loss: Loss): void {
-    const { stage, item, input } = loss
-    const failure = this.#failureOf(loss)
-    if (reason === 'skipped') this.#events({ kind: 'pipeline-skipped', ...failure })
-    else this.#events({ kind: 'pipeline-dead-letter', ...failure, agent: stage.agent, item, input })
+    this.#writes.add(reported)
   }
 
   #stop(loss: Loss, unfinished: readonly number[]): void {
@@ -319,10 +389,13 @@ export class PipelineDriver {
   }
 
   #disown(sequence: number): ItemOwner | undefined {
-    const owner = this.#items.get(sequence)?.owner
+    const item = this.#items.get(sequence)
+    if (item === undefined) return undefined
     this.#items.delete(sequence)
     this.#suspects.delete(sequence)
-    return owner
+    if (item.isSingle) this.#singles--
+    discardSource(item.stream)
+    return item.owner
   }
 }
 
@@ -333,7 +406,7 @@ function outcomeOfStage(error: unknown, wasGone: boolean, wasDraining: boolean):
   return outcome === 'not-started' || outcome === 'postponed' ? 'shed' : outcome
 }
 
-/** The error for a failed item. It names the stage, the attempts and the other items in flight. */
+/** The error for a failed item. It names the stage, the attempts and the unfinished items of the same caller. */
 export function lossError(
   pipeline: string,
   reason: 'skipped' | 'dead-lettered' | 'stopped',

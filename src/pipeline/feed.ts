@@ -7,7 +7,7 @@ import { checkWait } from '../messaging/options/options.ts'
 import { parentOf } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { PipelinePort, StageCall } from './port.ts'
-import type { ItemOptions } from './submission.ts'
+import { closingOnError, type ItemOptions } from './submission.ts'
 
 /** A handle for sending items to a pipeline by id, whichever node coordinates it. */
 export interface PipelineFeed {
@@ -23,6 +23,7 @@ export interface PipelineFeed {
 /** Error codes that indicate the loss of the coordinator. */
 const LOST_CODES = new Set(['ERR_LINK_CLOSED', 'ERR_PEER_UNREACHABLE'])
 
+/** Sends to any coordinator of the id. */
 export function createFeed(id: string, port: PipelinePort): PipelineFeed {
   const agent = pipelineAgent(id)
   const call = (type: string, wait: ItemOptions): StageCall => {
@@ -40,7 +41,7 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
     })
   }
 
-  async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
+  async function submit(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const { timeout = Number.POSITIVE_INFINITY, signal } = options
     const request = call(PIPELINE_TYPE.process, { ...options, timeout })
     const cancellation = new Cancellation()
@@ -56,11 +57,9 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
     if (outcome.status === 'done') return outcome.result
     const { sequence, reason, stage, attempts } = outcome
     const cause = new RemoteError(outcome.error)
-    // A stop ends other items in flight too, and the reply does not say which one failed.
-    const failed = reason === 'stopped' ? `item ${sequence} or another item in flight` : `item ${sequence}`
     throw new MeshError(
       'ERR_PIPELINE',
-      `stage '${stage}' of pipeline '${id}' failed on ${failed} after ${attempts} attempts: ${cause.message}`,
+      `stage '${stage}' of pipeline '${id}' failed on item ${sequence} after ${attempts} attempts: ${cause.message}`,
       { cause, details: { pipeline: id, reason, stage, sequence, attempts, unfinished: [sequence] } }
     )
   }
@@ -70,7 +69,7 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
     return parsePipelineStats(reply.data)
   }
 
-  return { id, send, stats }
+  return { id, send: (item, options) => closingOnError(item, submit(item, options)), stats }
 }
 
 /** A `RemoteError` with such a code concerns one of the coordinator's own links. */

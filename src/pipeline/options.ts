@@ -16,12 +16,12 @@ export interface StageOptions {
   /** The request type that the stage's agent handles with `handle(name, …)`. Unique within the pipeline. */
   name: string
   agent: string
-  /** Calls in flight across all workers of the stage. Default 1: raise it to use a pool. Items start in order. */
+  /** Calls in flight across all workers of the stage. Default 1: raise it to use a pool. */
   concurrency?: number | undefined
   /**
-   * What happens to an item that fails with no retries left. `'stop'` fails all items in flight with `ERR_PIPELINE`.
-   * `'skip'` drops the item, and `'dead-letter'` keeps it as a dead letter. `'retry'`, the default, enables
-   * retries, and then fails only the items in flight that the same node has submitted.
+   * What happens to an item that fails with no retries left. `'stop'` fails its `send()` or its `process()` loop with
+   * `ERR_PIPELINE`. `'retry'`, the default, does the same, but enables retries. `'skip'` drops the item, and
+   * `'dead-letter'` keeps it as a dead letter. The items of other calls are not affected.
    */
   onError?: OnError | undefined
   /** Attempts after the first. Default 3 with `'retry'`, otherwise 0. */
@@ -51,8 +51,8 @@ export interface PipelineOptions extends WaitOptions {
   /** What `send` does at the high watermark: `'buffer'`, the default, waits; `'reject'` throws `ERR_BACKPRESSURE`. */
   overflow?: 'buffer' | 'reject' | undefined
   /**
-   * Maximum items held, from entry until their result is consumed. Default 1,000. With `'buffer'`, the same number of
-   * `send` calls may wait, and further calls fail with `ERR_QUEUE_FULL`.
+   * Maximum items of each `process()` loop, including unread results, and of all `send()` calls together. Default 1,000.
+   * With `'buffer'`, the same number of `send()` calls may wait, and further calls fail with `ERR_QUEUE_FULL`.
    */
   highWatermark?: number | undefined
 }

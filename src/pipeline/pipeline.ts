@@ -13,8 +13,9 @@ import { parentOf } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import { lossError, type PipelineDriver } from './driver.ts'
 import { parseReconfiguration, type StageOptions } from './options.ts'
-import { checkSource, type PipelineSource, processSource } from './process.ts'
-import { type ItemOptions, type Outcome, submit } from './submission.ts'
+import { type PipelineSource, processSource } from './process.ts'
+import { openItems } from './source.ts'
+import { closingOnError, type ItemOptions, type Outcome, submit } from './submission.ts'
 
 export interface CloseOptions {
   /** Whether items in flight may finish first. Default true. */
@@ -34,12 +35,13 @@ export interface Pipeline extends AsyncDisposable {
   (source: PipelineSource): AsyncGenerator<Payload, void, undefined>
   readonly id: string
   /**
-   * Yields the last stage's results in source order. It stops reading the source while the pipeline is full. Returning
-   * early cancels the items in flight and closes the source. There is no timeout by default.
+   * Yields the last stage's results in source order. It reads up to `highWatermark` items ahead of the loop, but
+   * acknowledges a subscription's message only after the loop has finished with it. Returning early cancels the items in
+   * flight and closes the source. There is no timeout by default.
    *
-   * Throws `ERR_PIPELINE` if an item exhausts its attempts under 'stop' or 'retry'. Its `details` are `stage`,
+   * Throws `ERR_PIPELINE` if one of its own items exhausts its attempts under 'stop' or 'retry'. Its `details` are `stage`,
    * `sequence`, `attempts` and `unfinished`, and its `cause` is the stage's error. Also throws `ERR_STOPPED` once
-   * closed, `ERR_ABORTED`, `ERR_TIMEOUT`, and `ERR_CONFIG` immediately if `source` is not iterable.
+   * closed, `ERR_ABORTED`, `ERR_TIMEOUT`, and `ERR_CONFIG` immediately if `source` is not iterable or was already read.
    */
   process(source: PipelineSource, options?: ItemOptions): AsyncGenerator<Payload, void, undefined>
   /**
@@ -56,7 +58,7 @@ export interface Pipeline extends AsyncDisposable {
   stats(): PipelineStats
   /** The latest 1,000 dead letters, oldest first. */
   deadLetters(): LostItem[]
-  /** Stops accepting items. Safe to call twice. */
+  /** Stops accepting items, and finishes or fails those that it has accepted. Safe to call twice. */
   close(options?: CloseOptions): Promise<void>
 }
 
@@ -64,12 +66,12 @@ export interface PipelineComponents {
   driver: PipelineDriver
   overflow: 'buffer' | 'reject'
   clock: Clock
-  letters: readonly LostItem[]
-  /** Called once, when the pipeline has ended. */
-  closed: () => Promise<void>
+  deadLetters: () => LostItem[]
+  /** Called once, when the pipeline begins to close. `ended` resolves when it has no items left. */
+  closed: (ended: Promise<void>) => Promise<void>
 }
 
-export function createPipeline({ driver, overflow, clock, letters, closed }: PipelineComponents): Pipeline {
+export function createPipeline({ driver, overflow, clock, deadLetters, closed }: PipelineComponents): Pipeline {
   const { id } = driver
   let closing: Promise<void> | undefined
 
@@ -93,7 +95,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
     }
   }
 
-  async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
+  async function sendItem(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const trace = parentOf(options.trace)
     const isBounded = options.signal !== undefined || options.timeout !== undefined
     const outcome = await (isBounded
@@ -114,27 +116,30 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
 
   async function end({ drain = true, timeout = DRAIN_TIMEOUT_MS }: CloseOptions): Promise<void> {
     const error = new MeshError('ERR_STOPPED', `pipeline '${id}' is closed`, { details: { pipeline: id } })
-    driver.admission.close(error)
     // A drain timeout cancels the remaining items but does not fail `close`.
-    if (drain) await withDeadline(driver.idle(), clock, { timeout }).catch(() => {})
+    if (drain) await withDeadline(driver.drain(error), clock, { timeout }).catch(() => {})
     driver.abort(error)
-    await closed()
   }
 
   const process = (source: PipelineSource, options: ItemOptions = {}) => {
-    checkWait(options)
-    checkSource(source)
-    return processSource<Payload>(driver, source, options, clock, parentOf(options.trace))
+    const items = openItems(source)
+    try {
+      checkWait(options)
+      return processSource<Payload>(driver, items, options, clock, parentOf(options.trace))
+    } catch (error) {
+      void items.close()
+      throw error
+    }
   }
-  const close = (options: CloseOptions = {}) => (closing ??= end(options))
+  const close = (options: CloseOptions = {}) => (closing ??= closed(end(options)))
   const transform = (source: PipelineSource) => process(source)
   return Object.assign(transform, {
     id,
     process,
-    send,
+    send: (item: unknown, options?: ItemOptions) => closingOnError(item, sendItem(item, options)),
     reconfigure,
     stats: () => driver.stats(),
-    deadLetters: () => [...letters],
+    deadLetters,
     close,
     [Symbol.asyncDispose]: () => close()
   })

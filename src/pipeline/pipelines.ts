@@ -8,7 +8,7 @@ import type { WaitOptions } from '../messaging/types.ts'
 import { type DriverComponents, PipelineDriver } from './driver.ts'
 import { createFeed, type PipelineFeed } from './feed.ts'
 import { checkPipelineId, type PipelineOptions, parsePipelineOptions } from './options.ts'
-import { type CloseOptions, createPipeline, type Pipeline } from './pipeline.ts'
+import { createPipeline, type Pipeline } from './pipeline.ts'
 import type { PipelineEvent } from './port.ts'
 import { pipelineHandlers } from './service.ts'
 
@@ -17,8 +17,9 @@ const MAX_DEAD_LETTERS = 1_000
 
 export class Pipelines {
   readonly #components: DriverComponents
-  /** The value is undefined while the pipeline is being announced. */
+  /** The pipelines that take items. The value is undefined while the pipeline is being announced. */
   readonly #local = new Map<string, Pipeline | undefined>()
+  /** Includes those that are closing. */
   readonly #drivers = new Set<PipelineDriver>()
 
   constructor(components: DriverComponents) {
@@ -28,6 +29,10 @@ export class Pipelines {
   /** Ids that this node coordinates. */
   get ids(): string[] {
     return [...this.#local.keys()]
+  }
+
+  get busy(): boolean {
+    return this.#drivers.values().some((driver) => driver.busy)
   }
 
   stats(): PipelineStats[] {
@@ -52,12 +57,16 @@ export class Pipelines {
     try {
       const handlers = pipelineHandlers(driver, plan.overflow)
       const agent = await port.host(pipelineAgent(id), handlers, { signal, timeout, ...wait })
-      const closed = async () => {
+      const closed = async (ended: Promise<void>): Promise<void> => {
         this.#local.delete(id)
-        this.#drivers.delete(driver)
-        await agent.close()
+        // The agent is withdrawn first, so that other nodes send their items to another coordinator.
+        await Promise.all([agent.close(), ended.then(() => this.#drivers.delete(driver))])
       }
-      const pipeline = createPipeline({ driver, overflow: plan.overflow, clock, letters, closed })
+      const deadLetters = (): LostItem[] => {
+        this.#components.letters.itemsRead(id)
+        return [...letters]
+      }
+      const pipeline = createPipeline({ driver, overflow: plan.overflow, clock, deadLetters, closed })
       this.#local.set(id, pipeline)
       this.#drivers.add(driver)
       return pipeline
@@ -68,23 +77,32 @@ export class Pipelines {
   }
 
   /**
-   * Returns a handle without checking that the pipeline exists: a remote coordinator is looked up for each call. Throws
-   * `ERR_CONFIG` for an invalid id.
+   * Returns a handle without checking that the pipeline exists: a coordinator is looked up for each call, on this node
+   * first. Throws `ERR_CONFIG` for an invalid id.
    */
   get(id: string): PipelineFeed {
     checkPipelineId(id)
-    const local = this.#local.get(id)
-    if (local === undefined) return createFeed(id, this.#components.port)
-    return { id, send: local.send, stats: async () => local.stats() }
+    const remote = createFeed(id, this.#components.port)
+    return {
+      id,
+      send: (item, options) => (this.#local.get(id) ?? remote).send(item, options),
+      stats: async (options) => this.#local.get(id)?.stats() ?? remote.stats(options)
+    }
+  }
+
+  /** Stops reading the sources of `process()` loops. Handlers that are running may still use the pipelines. */
+  beginDrain(): void {
+    for (const driver of this.#drivers) driver.beginDrain(stoppingError())
   }
 
   /** Takes no more items, and resolves when the accepted items have left their pipelines. */
   async drain(): Promise<void> {
-    const error = new MeshError('ERR_STOPPED', 'The node is stopping, so its pipelines take no more items.')
-    await Promise.all([...this.#drivers].map((driver) => driver.drain(error)))
+    await Promise.all([...this.#drivers].map((driver) => driver.drain(stoppingError())))
   }
 
-  async close(options?: CloseOptions): Promise<void> {
+  /** Fails the items that are left. Each has a caller that gets the error, so a stop abandons none. */
+  async close(options: { drain: false }): Promise<void> {
+    for (const driver of this.#drivers) driver.abort(stoppingError())
     await Promise.all([...this.#local.values()].map((pipeline) => pipeline?.close(options)))
   }
 
@@ -96,4 +114,8 @@ export class Pipelines {
     }
     this.#components.events(event)
   }
+}
+
+function stoppingError(): MeshError {
+  return new MeshError('ERR_STOPPED', 'The node is stopping, so its pipelines take no more items.')
 }

@@ -31,7 +31,7 @@ interface StageRoute {
 }
 
 /** A handler of a pipeline's internal agent. The signal aborts when the caller gives up. */
-export type PipelineHandler = (message: Message, ctx: Pick<Context, 'signal' | 'sender'>) => Promise<unknown>
+export type PipelineHandler = (message: Message, ctx: Pick<Context, 'signal'>) => Promise<unknown>
 
 export interface PipelinePort {
   /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
@@ -40,7 +40,7 @@ export interface PipelinePort {
   hold?(
     pipeline: string,
     stage: StageRoute,
-    probe: Pick<ProbeCandidate, 'runs' | 'isLast' | 'followers'>,
+    probe: Pick<ProbeCandidate, 'runs' | 'isLast' | 'isOrdered' | 'followers'>,
     signal: Cancellable
   ): Promise<void> | undefined
   /** Counts a call for the stage's pool: as a success, or as a failure of `failedItem`. */
@@ -51,12 +51,19 @@ export interface PipelinePort {
   acquit?(agent: string, charges: Charges): void
   /** Whether the worker had fallen silent before a call that it was sent `ms` ago. */
   wasGone?(member: Member, ms: number): boolean
-  /** Registers an agent; resolves once the mesh can find it. */
+  /** Registers an agent; resolves once the mesh can find it. `close` withdraws it at once, and lets its handlers finish. */
   host(
     agent: string,
     handlers: Record<string, PipelineHandler>,
     wait?: WaitOptions
   ): Promise<{ close(): Promise<void> }>
+}
+
+/** The node's dead-letter queue. A stop counts the unreported letters that are only in memory as abandoned. */
+export interface LetterStore {
+  /** Resolves with whether the letter is stored. Never rejects. */
+  addItem(item: LostItem, isUnreported: boolean): Promise<boolean>
+  itemsRead(pipeline: string): void
 }
 
 /** The pipeline events of `node.events()`. */

@@ -2,168 +2,221 @@
 
 import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { invalidOption } from '../base/core/option-errors.ts'
 import type { Clock } from '../base/ports.ts'
+import { ReadAhead } from '../base/read-ahead.ts'
+import { discardSource } from '../base/source.ts'
+import { currentRun } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
-import type { ItemOwner, PipelineDriver } from './driver.ts'
+import type { BatchOwner, PipelineDriver } from './driver.ts'
+import type { ItemSource } from './source.ts'
 import { itemOf } from './submission.ts'
 
 /** The input of `process` and `pipe`. */
 export type PipelineSource<T = unknown> = AsyncIterable<T> | Iterable<T>
 
-/** Throws `ERR_CONFIG` unless the source is iterable. */
-export function checkSource(source: unknown): void {
-  const given: object = Object(source)
-  if (Symbol.asyncIterator in given || Symbol.iterator in given) return
-  throw invalidOption('source', 'an iterable or an async iterable. For a single item, use send().')
-}
+const DONE = { done: true, value: undefined } as const
 
 /**
- * Yields results in source order. Reading starts at the first `next()` and runs ahead while the pipeline has capacity.
- * A source error is thrown after the results of earlier items. An abort or timeout takes effect immediately.
+ * Yields results in source order. Reading starts at the first `next()`, and runs up to `highWatermark` items ahead. A
+ * source error is thrown after the results of earlier items. An abort or timeout takes effect immediately.
  */
-export async function* processSource<R>(
+export function processSource<R>(
   driver: PipelineDriver,
-  source: PipelineSource,
+  source: ItemSource,
   { signal, timeout }: WaitOptions,
   clock: Clock,
   trace: TraceContext | undefined
 ): AsyncGenerator<R, void, undefined> {
-  const aborted = () => new MeshError('ERR_ABORTED', 'process() was aborted.', { cause: signal?.reason })
-  if (signal?.aborted) throw aborted()
-  const run = new Run(driver, source, trace)
-  const abort = () => run.fail(aborted())
-  signal?.addEventListener('abort', abort, { once: true })
-  const late = () => run.fail(new MeshError('ERR_TIMEOUT', `process() timed out after ${timeout} ms.`))
-  const timer = timeout === undefined ? undefined : clock.after(timeout, late)
-  try {
-    for (;;) {
-      const step = await run.next()
-      if (step.done) return
-      yield step.value as R
+  const loop = new ProcessLoop(driver, source, trace)
+  const abort = (): void =>
+    void loop.end(new MeshError('ERR_ABORTED', 'process() was aborted.', { cause: signal?.reason }))
+  const late = (): void => void loop.end(new MeshError('ERR_TIMEOUT', `process() timed out after ${timeout} ms.`))
+
+  async function* read(): AsyncGenerator<R, void, undefined> {
+    if (signal?.aborted) abort()
+    else loop.start()
+    signal?.addEventListener('abort', abort, { once: true })
+    const timer = timeout === undefined ? undefined : clock.after(timeout, late)
+    try {
+      for (;;) {
+        const step = await loop.next()
+        if (step.done) return
+        yield step.value as R
+      }
+    } finally {
+      timer?.cancel()
+      signal?.removeEventListener('abort', abort)
+      await loop.end()
     }
-  } finally {
-    timer?.cancel()
-    signal?.removeEventListener('abort', abort)
-    await run.end()
   }
+
+  // A generator's own `return()` runs no `finally` before the first `next()`, and waits for a pending one.
+  const results = read()
+  const leave = results.return.bind(results)
+  results.return = async (value) => (await Promise.all([loop.end(), leave(value)]))[1]
+  return results
 }
 
-/** The state of one `process()` call. Its buffered results count against the pipeline's capacity. */
-class Run implements ItemOwner {
+/** The state of one `process()` call. */
+class ProcessLoop implements BatchOwner {
   readonly trace: TraceContext | undefined
+  readonly isInHandler = currentRun() !== undefined
   readonly #driver: PipelineDriver
-  readonly #source: AsyncIterator<unknown> | Iterator<unknown>
-  readonly #over = new AbortController()
+  readonly #source: ItemSource
   readonly #inFlight = new Set<number>()
-  readonly #results: unknown[] = []
-  #stopped: MeshError | undefined
-  /** The abort or timeout error. It takes precedence over buffered results. */
-  #givenUp: MeshError | undefined
-  /** The source has no more items and needs no `return`. */
-  #sourceEnded = false
-  /** Nothing more will enter: the source ended, or `failure` came first. */
-  #allEntered = false
-  #failure: { cause: unknown } | undefined
+  /** The unread results are those from `#nextResult` on. */
+  #results: unknown[] = []
+  #nextResult = 0
+  #readAhead: ReadAhead | undefined
+  /** False once the source has ended or failed, or nothing more may enter. */
+  #isReading = true
   /** A `next()` on the source is pending, and would block a `return()`. */
-  #pulling = false
-  #wake: () => void = () => {}
+  #isPulling = false
+  /** An item was taken from the source and has failed, so the source must not be acknowledged. */
+  #hasFailedItem = false
+  /** Thrown after the results of the items in flight. */
+  #failure: { cause: unknown } | undefined
+  /** The abort or timeout error. It is thrown at once. */
+  #givenUp: MeshError | undefined
+  #ended: Promise<unknown> | undefined
+  #wakeReader: (() => void) | undefined
+  #wakePump: (() => void) | undefined
 
-  constructor(driver: PipelineDriver, source: PipelineSource, trace: TraceContext | undefined) {
+  constructor(driver: PipelineDriver, source: ItemSource, trace: TraceContext | undefined) {
     this.trace = trace
     this.#driver = driver
-    const given = Object(source) as PipelineSource
-    this.#source = Symbol.asyncIterator in given ? given[Symbol.asyncIterator]() : given[Symbol.iterator]()
-    void this.#pump()
+    this.#source = source
+  }
+
+  start(): void {
+    if (this.#source.isAsync) this.#readAhead = new ReadAhead()
+    void this.#pump(this.#driver.openBatch(this))
   }
 
   async next(): Promise<IteratorResult<unknown, undefined>> {
     for (;;) {
       if (this.#givenUp !== undefined) throw this.#givenUp
-      if (this.#results.length > 0) {
-        const value = this.#results.shift()
-        this.#driver.release()
-        return { done: false, value }
-      }
-      if (this.#stopped !== undefined) throw this.#stopped
-      if (this.#allEntered && this.#inFlight.size === 0) {
+      if (this.#ended !== undefined) return DONE
+      if (this.#nextResult < this.#results.length) return { done: false, value: this.#takeResult() }
+      if (this.#inFlight.size === 0) {
+        if (!this.#hasFailedItem) this.#readAhead?.finished()
         if (this.#failure !== undefined) throw this.#failure.cause
-        return { done: true, value: undefined }
+        if (!this.#isReading) return DONE
       }
       await new Promise<void>((resolve) => {
-        this.#wake = resolve
+        this.#wakeReader = resolve
       })
     }
   }
 
-  /** Ends the run immediately. */
-  fail(error: MeshError): void {
-    this.#givenUp ??= error
-    this.#over.abort()
-    this.#wake()
+  #takeResult(): unknown {
+    const value = this.#results[this.#nextResult]
+    this.#results[this.#nextResult++] = undefined
+    if (this.#nextResult >= this.#driver.highWatermark) {
+      this.#results = this.#results.slice(this.#nextResult)
+      this.#nextResult = 0
+    }
+    this.#resumePump()
+    return value
   }
 
-  /** Cancels the items in flight and closes the source if it has not ended. */
-  async end(): Promise<void> {
-    this.#over.abort()
+  /** Cancels the items in flight and closes the source. With `error`, the loop throws it. */
+  end(error?: MeshError): Promise<unknown> {
+    if (this.#ended !== undefined) return this.#ended
+    this.#givenUp = error
+    this.#stopReading()
     for (const sequence of this.#inFlight) this.#driver.withdraw(sequence)
-    this.#inFlight.clear()
-    for (const _ of this.#results.splice(0)) this.#driver.release()
-    if (this.#sourceEnded) return
-    this.#sourceEnded = true
-    const closed = this.#source.return?.()
-    if (this.#pulling) Promise.resolve(closed).catch(() => {})
-    else await closed
+    this.#driver.closeBatch(this)
+    this.#results = []
+    const readAhead = this.#readAhead
+    readAhead?.abandon()
+    const closed = this.#source.close().then(() => {
+      if (readAhead !== undefined) readAhead.state = 'closed'
+    })
+    return (this.#ended = this.#isPulling ? Promise.resolve() : closed)
+  }
+
+  interrupt(error: MeshError): void {
+    if (this.#isReading) this.#fail(error)
   }
 
   finished(sequence: number, value: unknown): void {
     this.#inFlight.delete(sequence)
     this.#results.push(value)
-    this.#wake()
+    this.#resumeReader()
   }
 
   lost(sequence: number): void {
     this.#inFlight.delete(sequence)
-    this.#wake()
+    this.#resumePump()
+    this.#resumeReader()
   }
 
   stopped(sequence: number, _loss: unknown, error: MeshError): void {
     this.#inFlight.delete(sequence)
-    this.#stopped ??= error
-    this.#over.abort()
-    this.#wake()
+    // The first failed item explains the gap in the results, so it replaces an error of the source.
+    if (!this.#hasFailedItem) this.#failure = undefined
+    this.#hasFailedItem = true
+    this.#fail(error)
   }
 
-  async #pump(): Promise<void> {
-    const { signal } = this.#over
-    const { admission } = this.#driver
+  #fail(cause: unknown): void {
+    this.#failure ??= { cause }
+    this.#stopReading()
+  }
+
+  #stopReading(): void {
+    this.#isReading = false
+    this.#resumePump()
+    this.#resumeReader()
+  }
+
+  #resumeReader(): void {
+    this.#wakeReader?.()
+    this.#wakeReader = undefined
+  }
+
+  #resumePump(): void {
+    this.#wakePump?.()
+    this.#wakePump = undefined
+  }
+
+  async #pump(batch: number): Promise<void> {
+    const source = this.#source
+    const readAhead = this.#readAhead
     try {
-      for (;;) {
-        if (!admission.free) await admission.pass(() => {}, signal)
-        if (signal.aborted) return
-        this.#pulling = true
-        const step = await this.#source.next()
-        this.#pulling = false
-        if (signal.aborted) return
+      while (this.#isReading) {
+        if (this.#inFlight.size + this.#results.length - this.#nextResult >= this.#driver.highWatermark) {
+          await new Promise<void>((resolve) => {
+            this.#wakePump = resolve
+          })
+          continue
+        }
+        this.#isPulling = true
+        const step = source.isAsync ? await readAhead!.pull(source.items) : source.items.next()
+        this.#isPulling = false
         if (step.done) {
-          this.#sourceEnded = true
-          break
+          if (readAhead !== undefined) readAhead.state = 'closed'
+          return this.#stopReading()
         }
-        const item = itemOf(step.value)
-        const enter = () => {
-          this.#inFlight.add(this.#driver.enter(item, this))
+        if (readAhead !== undefined) readAhead.isFinished = false
+        if (this.#isReading) this.#enter(step.value, batch)
+        else {
+          this.#hasFailedItem = true
+          discardSource(step.value)
         }
-        if (admission.free) enter()
-        else await admission.pass(enter, signal)
       }
     } catch (cause) {
-      if (signal.aborted) return
-      // A source that threw has ended. If the pipeline closed instead, the source still needs `return()`.
-      if (this.#pulling) this.#sourceEnded = true
-      this.#pulling = false
-      this.#failure = { cause }
+      this.#hasFailedItem ||= !this.#isPulling
+      this.#isPulling = false
+      this.#fail(cause)
     }
-    this.#allEntered = true
-    this.#wake()
+  }
+
+  #enter(value: unknown, batch: number): void {
+    const item = itemOf(value)
+    // An item may fail before `enter` returns.
+    this.#inFlight.add(this.#driver.nextSequence)
+    this.#driver.enter(item, this, batch)
   }
 }

@@ -13,7 +13,7 @@ export function pipelineHandlers(
 ): Record<string, PipelineHandler> {
   return {
     [PIPELINE_TYPE.process]: async (message, ctx) =>
-      toReply(await submit(driver, message.data, overflow, ctx.signal, currentTrace(), ctx.sender.peer)),
+      toReply(await submit(driver, message.data, overflow, ctx.signal, currentTrace())),
     [PIPELINE_TYPE.stats]: async () => driver.stats()
   }
 }

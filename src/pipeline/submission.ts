@@ -5,6 +5,7 @@ import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { type ErrorCode, MeshError } from '../../protocols/errors.ts'
 import type { Cancellable } from '../base/cancellation.ts'
 import { abortable } from '../base/deadline.ts'
+import { discardSource, sourceIn, takeSource } from '../base/source.ts'
 import type { MessageOptions, WaitOptions } from '../messaging/types.ts'
 import type { Loss } from './core/types.ts'
 import type { ItemOwner, PipelineDriver } from './driver.ts'
@@ -20,14 +21,25 @@ export type Outcome =
 
 /**
  * Copies an item, so that later mutation cannot affect it. An uncopyable value is passed on and fails at the first
- * stage.
+ * stage. A stream cannot be copied, so the pipeline takes it over. Throws `ERR_CONFIG` if another call has it.
  */
 export function itemOf(value: unknown): unknown {
+  const source = sourceIn(value)
+  if (source !== undefined) return takeSource(source)
   try {
     return cloneData(value)
   } catch {
     return value
   }
+}
+
+/** Closes a stream whose `send()` was refused before anything took it over. */
+export function closingOnError<T>(item: unknown, sent: Promise<T>): Promise<T> {
+  if (sourceIn(item) === undefined) return sent
+  return sent.catch((error: unknown) => {
+    discardSource(item)
+    throw error
+  })
 }
 
 /**
@@ -39,8 +51,7 @@ export async function submit(
   item: unknown,
   overflow: 'buffer' | 'reject',
   signal: Cancellable | undefined,
-  trace: TraceContext | undefined,
-  submitter?: string
+  trace: TraceContext | undefined
 ): Promise<Outcome> {
   const { id, admission, highWatermark } = driver
   if (!admission.free && admission.closed === undefined) {
@@ -56,21 +67,20 @@ export async function submit(
   const { promise, resolve, reject } = Promise.withResolvers<Outcome>()
   const owner: ItemOwner = {
     trace,
-    finished(sequence, result) {
-      driver.release()
-      resolve({ status: 'done', sequence, result })
-    },
+    finished: (sequence, result) => resolve({ status: 'done', sequence, result }),
     lost: (sequence, reason, loss) => resolve({ status: 'lost', sequence, reason, loss }),
     stopped(sequence, loss, error) {
       if (loss === undefined) reject(error)
       else resolve({ status: 'lost', sequence, reason: 'stopped', loss })
     }
   }
-  const sequence = await admission.pass(() => driver.enter(own, owner, submitter), signal)
+  let sequence: number | undefined
   try {
+    sequence = await admission.pass(() => driver.enter(own, owner), signal)
     return await abortable(promise, signal, ({ reason }) => reason)
   } catch (error) {
-    driver.withdraw(sequence)
+    if (sequence === undefined) discardSource(own)
+    else driver.withdraw(sequence)
     throw error
   }
 }

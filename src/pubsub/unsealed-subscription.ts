@@ -4,6 +4,7 @@ import type { WireMessage } from '../../protocols/envelope/header/wire-message.t
 import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
+import { acknowledgingLoop } from '../base/read-ahead.ts'
 import { authorOf } from '../messaging/source.ts'
 import { KeyLoss } from '../security/sealed/key-loss.ts'
 import type { Author } from '../security/sealed/opener.ts'
@@ -137,7 +138,8 @@ export class UnsealedSubscription implements Subscription {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Message> {
-    return this.#loop(this.#inner[Symbol.asyncIterator](), this.#components.reading?.())
+    const loop = this.#loop(this.#inner[Symbol.asyncIterator](), this.#components.reading?.())
+    return this.#inner.acknowledges ? acknowledgingLoop(loop) : loop
   }
 
   /** A handler has its own span, so this loop is not traced. */

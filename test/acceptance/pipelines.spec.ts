@@ -81,9 +81,8 @@ describe('pipeline API', () => {
     const pipeline = await a.pipeline('one', { stages })
     await until('the other host to know', () => b.agents('phoenix.pipeline.one').length === 1)
     assert.deepEqual(await Promise.all([a, b].map((node) => node.pipelines.get('one').send(4))), [8, 8])
-    for (const node of [a, b]) {
-      await assert.rejects(node.pipeline('one', { stages }), { code: 'ERR_ALREADY_REGISTERED' })
-    }
+    await assert.rejects(a.pipeline('one', { stages }), { code: 'ERR_ALREADY_REGISTERED' })
+    await (await b.pipeline('one', { stages })).close()
     await pipeline.close()
     await until('the other host to know', () => b.agents('phoenix.pipeline.one').length === 0)
     for (const node of [a, b]) {

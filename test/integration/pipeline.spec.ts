@@ -182,7 +182,7 @@ describe('a pipeline across hosts', () => {
     )
     assert.equal((await feeds[2]!.stats()).completed, 60)
     await assert.rejects(c.pipelines.get('unheard-of').send(1), { code: 'ERR_NO_RESPONDERS' })
-    await assert.rejects(b.pipeline('fed', { stages: [{ name: 'double', agent: 'doubler' }] }), {
+    await assert.rejects(a.pipeline('fed', { stages: [{ name: 'double', agent: 'doubler' }] }), {
       code: 'ERR_ALREADY_REGISTERED'
     })
     await pipeline.close()

@@ -2,7 +2,7 @@ import { createMessage } from '../../protocols/envelope/message/create.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
 import type { Clock } from '../../src/base/ports.ts'
 import { Pipelines } from '../../src/pipeline/pipelines.ts'
-import type { PipelineEvent, PipelineHandler, PipelinePort, StageCall } from '../../src/pipeline/port.ts'
+import type { LetterStore, PipelineEvent, PipelineHandler, PipelinePort, StageCall } from '../../src/pipeline/port.ts'
 import { seeded } from '../base/core/seeded.ts'
 
 /** Time passes only when `advance` says so. */
@@ -86,7 +86,7 @@ class FakeMesh implements PipelinePort {
     signal.addEventListener('abort', () => gone.reject(signal.reason), { once: true })
     this.#failing.set(agent, gone.reject)
     const message = createMessage(data, { source: '/test', type: options.type })
-    const context = { attempt, signal, options, sender: { peer: 'feeder' } }
+    const context = { attempt, signal, options }
     const answer = (async () =>
       (handler as (first: unknown, second: unknown) => unknown)(hosted(agent) ? message : data, context))()
     const reply = await Promise.race([answer, gone.promise]).catch((error) => {
@@ -113,8 +113,16 @@ export function setUp() {
   const random = seeded(7)
   const rng = { random, bytes: (length: number) => Uint8Array.from({ length }, () => random() * 256) }
   const events: PipelineEvent[] = []
-  const host = () => new Pipelines({ port: mesh, clock, rng, events: (event) => events.push(event) })
-  return { mesh, clock, events, pipelines: host(), elsewhere: host() }
+  const letters: LetterStore = { addItem: async () => true, itemsRead: () => {} }
+  const host = () =>
+    new Pipelines({
+      port: mesh,
+      clock,
+      rng,
+      events: (event) => events.push(event),
+      letters
+    })
+  return { mesh, clock, events, letters, pipelines: host(), elsewhere: host() }
 }
 
 export async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {

@@ -68,15 +68,17 @@ describe('node/pipeline: send', () => {
     })
   }
 
-  it("does not blame a remote submitter's item for a stop that another item caused", async () => {
+  it("finishes other callers' items when one fails with onError 'stop'", async () => {
     const { mesh, pipelines, elsewhere } = setUp()
-    const { stage } = gate()
+    const { stage, open } = gate()
     mesh.stage('a', 'one', (item, call) => (item === 'bad' ? Promise.reject(new Error('no')) : stage(item, call)))
-    const pipeline = await pipelines.create('p', one({ onError: 'stop', concurrency: 2 }))
-    const good = assert.rejects(elsewhere.get('p').send('good'), /failed on item 0 or another item in flight/)
+    const pipeline = await pipelines.create('p', one({ onError: 'stop', concurrency: 4 }))
+    const good = Promise.all([elsewhere.get('p').send(1), pipeline.send(2), collect(pipeline.process([3]))])
     await settle()
-    await assert.rejects(pipeline.send('bad'), /failed on item 1 after/)
-    await good
+    await assert.rejects(pipeline.send('bad'), /failed on item 3 after/)
+    await assert.rejects(collect(pipeline.process(['bad'])), /failed on item 4 after/)
+    open()
+    assert.deepEqual(await good, [1, 2, [3]])
   })
 
   it('throws ERR_BACKPRESSURE at the high watermark with overflow reject', async () => {

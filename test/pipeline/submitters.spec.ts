@@ -35,15 +35,9 @@ describe('a failed pipeline item over real sockets', () => {
     return await Promise.all(outcomes)
   }
 
-  it("from another node fails only that node's items", async () => {
-    assert.deepEqual(await outcomesAfterFailure(1, {}), [0, 'stopped', 2])
-  })
-
-  it('from the coordinator spares the items of other nodes', async () => {
-    assert.deepEqual(await outcomesAfterFailure(0, {}), ['stopped', 1, 2])
-  })
-
-  it("fails all items with onError 'stop'", async () => {
-    assert.deepEqual(await outcomesAfterFailure(1, { onError: 'stop' }), ['stopped', 'stopped', 'stopped'])
-  })
+  for (const onError of ['retry', 'stop'] as const)
+    for (const [culprit, origin] of ['the coordinator', 'another node'].entries())
+      it(`from ${origin} fails alone with onError '${onError}'`, async () => {
+        assert.deepEqual(await outcomesAfterFailure(culprit, { onError }), [0, 1, 2])
+      })
 })

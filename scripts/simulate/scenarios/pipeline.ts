@@ -1,6 +1,6 @@
 /**
  * Checks that pipeline results are ordered. They are complete under 'retry', omit failed items under 'skip', and end at
- * the failure under 'stop'.
+ * the failure under 'stop'. Other callers get their own outcomes meanwhile, although a further loop has stopped reading.
  */
 
 import type { MeshError } from '../../../protocols/errors.ts'
@@ -63,6 +63,20 @@ export const pipeline: Scenario = {
       }
     }
     const running = sim.watch(mesh, `${policy}, ${count} items`, run())
+    const paused = line.process(Array.from({ length: 2 * highWatermark }, () => ({ item: 0, path: [] })))
+    const single = async (item: number): Promise<void> => {
+      const outcome = await line.send({ item, path: [] }).then(
+        (trip: Trip) => trip.item,
+        ({ code }: MeshError) => code
+      )
+      const expected = policy !== 'retry' && item % POISON === POISON - 1 ? 'ERR_PIPELINE' : item
+      sim.must(outcome === expected, 'a single item has its own outcome', { item, outcome })
+    }
+    const others = async (): Promise<void> => {
+      await paused.next()
+      for (let item = 0; item <= POISON; item++) await single(item)
+    }
+    const singles = sim.watch(mesh, 'single items', others())
     sim.messages += count
     const changes: TrackedPromise<void>[] = []
     const reconfigure = (): void => {
@@ -73,7 +87,9 @@ export const pipeline: Scenario = {
       )
     }
     if (policy === 'retry') await storm.rage(chance.between(3_000, 20_000), reconfigure)
-    await sim.ended(mesh, [running, ...changes], 'the run and every reconfiguration finish')
+    await sim.ended(mesh, [running, singles, ...changes], 'all callers and every reconfiguration finish')
+    if (singles.error !== undefined) throw singles.error
+    await paused.return()
     checkInvariants(sim, policy, count, results, running.error as MeshError | undefined)
     for (const { item, path } of results) {
       const known = PATHS.some((names) => names.join() === path.join())

@@ -1,56 +1,60 @@
-/** The pipeline state machine: item order, stage concurrency, retries and backpressure. */
+/** The pipeline state machine: item order, stage concurrency and retries. */
 
 import { adviceOf } from '../../../protocols/errors.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import { failureDelay, type RetryPolicy } from '../../base/core/retry.ts'
 import { Charges, type Verdict } from '../../delivery/core/failure-policy.ts'
-import { createStageChain, type Item, type Stage, type StageChain, statusOf } from './stage.ts'
+import {
+  advance,
+  append,
+  type Batch,
+  createStageChain,
+  type Item,
+  itemsOf,
+  type Stage,
+  type StageChain,
+  statusOf,
+  unlink
+} from './stage.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan, StageStatus } from './types.ts'
 
 export interface PipelineMachineOptions {
   stages: readonly StagePlan[]
-  /** Maximum items between entry and release. */
-  highWatermark: number
   random: Random
 }
 
 type Effects = Sink<PipelineEffect>
 
 /**
- * Items start each stage and leave in the order in which they entered. An item counts against `highWatermark` until its
- * result is released, so a slow consumer slows the source.
+ * The items of a batch start each stage and leave in the order in which they entered. Batches share only the slots of
+ * the stages, and an item holds a slot only during a call. So a batch never waits for the order or the retries of another.
  *
  * Reconfiguration creates a new chain of stages, which starts when the previous chain has finished. An agent in both
  * chains therefore sees items in order and within its concurrency.
  */
 export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
-  readonly #highWatermark: number
   readonly #random: Random
   /** The items in the pipeline, by sequence number. */
   readonly #items = new Map<number, Item>()
+  /** The batches that have an id and an item in the pipeline. */
+  readonly #batches = new Map<number, Batch>()
   /** The first chain is running, and the last accepts new items. */
   #lines: [StageChain, ...StageChain[]]
   #next = 0
-  /** The number of the item that leaves next. */
-  #head = 0
-  /** Items entered and not released: never above the high watermark. */
-  #held = 0
 
   constructor(options: PipelineMachineOptions) {
-    this.#highWatermark = options.highWatermark
     this.#random = options.random
-    this.#lines = [createStageChain(options.stages, 0, undefined)]
+    this.#lines = [createStageChain(options.stages, undefined)]
   }
 
   get nextSequence(): number {
     return this.#next
   }
 
-  get capacity(): number {
-    return this.#highWatermark - this.#held
+  get inFlight(): number {
+    return this.#items.size
   }
 
-  /** True if nothing is in flight. Results may still await release. */
   get idle(): boolean {
     return this.#items.size === 0
   }
@@ -66,21 +70,16 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
 
   /** The sequence numbers of items whose outcome has not been reported, in order. */
   unfinished(): number[] {
-    return this.#unreported().map((item) => item.sequence)
+    return [...this.#items.keys()]
   }
 
-  /** The number of items that wait for the stage of this one. */
+  /** The number of items that wait for the stage at which this one is pausing. */
   queuedAt(sequence: number): number {
     const item = this.#items.get(sequence)
-    return item?.state === 'running' ? stageOf(item).queued : 0
-  }
-
-  #unreported(): Item[] {
-    return [...this.#items.values()].filter((item) => item.state !== 'dropped')
+    return item?.state === 'pausing' ? stageOf(item).queued : 0
   }
 
   handle(input: PipelineInput, now: number, effects: Effects): void {
-    const full = this.capacity === 0
     const idle = this.idle
     switch (input.kind) {
       case 'enter':
@@ -92,28 +91,27 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       case 'failed':
         this.#failed(this.#running(input), input, now, effects)
         break
+      case 'held':
+        this.#held(this.#running(input), effects)
+        break
       case 'acquitted':
         this.#endIsolation(this.#items.get(input.sequence), effects)
         break
       case 'timer':
         this.#retry(this.#items.get(input.sequence), effects)
         break
-      case 'release':
-        if (this.#held > this.#items.size) this.#held--
-        break
       case 'withdraw': {
         const item = this.#items.get(input.sequence)
-        if (item !== undefined && item.state !== 'dropped') this.#drop([item], effects)
+        if (item !== undefined) this.#drop([item], effects)
         break
       }
       case 'reconfigure':
-        this.#lines.push(createStageChain(input.stages, this.#next, this.#lines.at(-1)))
+        this.#lines.push(createStageChain(input.stages, this.#lines.at(-1)))
         this.#shiftLines(effects)
         break
       case 'abort':
-        this.#drop(this.#unreported(), effects)
+        this.#drop([...this.#items.values()], effects)
     }
-    if (full && this.capacity > 0) effects.push({ kind: 'room' })
     if (!idle && this.idle) effects.push({ kind: 'idle' })
   }
 
@@ -123,64 +121,45 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     return item?.state === 'running' && item.attempts === attempt ? item : undefined
   }
 
-  #enter({ value, submitter }: PipelineInput & { kind: 'enter' }, effects: Effects): void {
-    if (this.capacity <= 0) throw new RangeError('An item entered a full pipeline.')
+  #enter({ value, batch: id }: PipelineInput & { kind: 'enter' }, effects: Effects): void {
     const line = this.#lines.at(-1)!
-    const sequence = this.#next++
-    const item: Item = {
-      sequence,
-      line,
-      submitter,
-      original: value,
-      value,
-      stage: 0,
-      state: 'waiting',
-      attempts: 0,
-      charges: undefined
-    }
-    this.#items.set(sequence, item)
-    this.#held++
+    const item = append(this.#batchOf(id), line, this.#next++, value)
+    this.#items.set(item.sequence, item)
     line.unfinished++
     this.#arrive(item, effects)
+  }
+
+  #batchOf(id: number | undefined): Batch {
+    let batch = id === undefined ? undefined : this.#batches.get(id)
+    if (batch !== undefined) return batch
+    batch = { id, first: undefined, last: undefined }
+    if (id !== undefined) this.#batches.set(id, batch)
+    return batch
   }
 
   #arrive(item: Item, effects: Effects): void {
     const stage = stageOf(item)
     stage.counters.in++
     stage.queued++
-    this.#startWaiting(item.line, item.stage, effects)
+    offerNext(item, item.stage)
+    this.#startReady(item.line, item.stage, effects)
   }
 
-  /** Starts a stage's waiting items in order, up to its concurrency. */
-  #startWaiting(line: StageChain, index: number, effects: Effects): void {
+  /** Fills a stage's free slots from its `ready` queue. */
+  #startReady(line: StageChain, index: number, effects: Effects): void {
     if (line !== this.#lines[0]) return
     const stage = line.stages[index]!
-    if (stage.due.size > 0) this.#startRetries(stage, effects)
-    if (stage.isolated || stage.due.size > 0) return
-    while (stage.running < stage.plan.concurrency && stage.next < this.#next) {
-      const item = this.#items.get(stage.next)
-      if (item !== undefined && item.line !== line) return
-      // Skip items that have left or were dropped upstream.
-      if (item === undefined || item.state === 'dropped') {
-        stage.next++
-        continue
-      }
-      if (item.stage !== index || item.state !== 'waiting') return
-      stage.next++
-      stage.queued--
-      stage.running++
-      this.#call(item, stage, effects)
-    }
-  }
-
-  /** An item that one more crash would mark as poison runs alone, so that another item cannot cause that crash. */
-  #startRetries(stage: Stage, effects: Effects): void {
-    for (const item of stage.due) {
-      const suspect = item.charges?.isSuspect(stage.plan.maxCrashes) === true
-      if (stage.isolated || (suspect && stage.calls > 0)) return
-      stage.due.delete(item)
-      stage.isolated = suspect
-      stage.counters.retried++
+    while (stage.calls < stage.plan.concurrency && !stage.isolated) {
+      const item = stage.ready.peek()
+      if (item === undefined) return
+      // An item that one more crash would mark as poison runs alone, so that another item cannot cause that crash.
+      const isSuspect = item.charges?.isSuspect(stage.plan.maxCrashes) === true
+      if (isSuspect && stage.calls > 0) return
+      stage.isolated = isSuspect
+      stage.ready.shift()
+      item.isReady = false
+      if (item.state === 'waiting') enterStage(item)
+      else if (item.attempts > 0) stage.counters.retried++
       this.#call(item, stage, effects)
     }
   }
@@ -200,6 +179,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     const stage = stageOf(item)
     stage.counters.out++
     leaveStage(item)
+    offerNext(item, index)
     item.value = value
     item.charges = undefined
     item.attempts = 0
@@ -210,10 +190,10 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     } else {
       item.state = 'finished'
       line.unfinished--
-      this.#leave(effects)
+      this.#emitResults(item.batch, effects)
       this.#shiftLines(effects)
     }
-    this.#startWaiting(line, index, effects)
+    this.#startReady(line, index, effects)
   }
 
   #failed(item: Item | undefined, failure: PipelineInput & { kind: 'failed' }, now: number, effects: Effects): void {
@@ -225,10 +205,8 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     const delay = this.#charge((item.charges ??= new Charges()), plan, failure, now)
     const poison = delay === 'poison'
     if (typeof delay === 'number') {
-      endCall(stageOf(item))
-      item.state = 'pausing'
       effects.push({ kind: 'set-timer', sequence, delay })
-      this.#startWaiting(item.line, item.stage, effects)
+      this.#pause(item, effects)
       return
     }
     const loss: Loss = { sequence, stage: plan, item: item.original, input: item.value, error, attempts }
@@ -243,12 +221,24 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       effects.push({ kind: skip ? 'skipped' : 'dead-lettered', loss })
       this.#drop([item], effects, item)
     } else {
-      const items = this.#unreported().filter(
-        ({ submitter }) => plan.onError === 'stop' || submitter === item.submitter
-      )
+      const items = itemsOf(item.batch)
       this.#drop(items, effects, item)
       effects.push({ kind: 'stopped', loss, unfinished: items.map((each) => each.sequence) })
     }
+  }
+
+  /** The call was not made, so it is no attempt. */
+  #held(item: Item | undefined, effects: Effects): void {
+    if (item === undefined) return
+    if (--item.attempts > 0) stageOf(item).counters.retried--
+    this.#pause(item, effects)
+  }
+
+  /** Frees the item's slot for other batches. Within its own batch it keeps its place. */
+  #pause(item: Item, effects: Effects): void {
+    endCall(stageOf(item))
+    item.state = 'pausing'
+    this.#startReady(item.line, item.stage, effects)
   }
 
   /** Returns the delay before the next attempt, or why there is none. */
@@ -284,13 +274,13 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     const stage = stageOf(item)
     if (!stage.isolated || item.charges?.isSuspect(stage.plan.maxCrashes)) return
     stage.isolated = false
-    this.#startWaiting(item.line, item.stage, effects)
+    this.#startReady(item.line, item.stage, effects)
   }
 
   #retry(item: Item | undefined, effects: Effects): void {
     if (item?.state !== 'pausing') return
-    stageOf(item).due.add(item)
-    this.#startWaiting(item.line, item.stage, effects)
+    makeReady(item)
+    this.#startReady(item.line, item.stage, effects)
   }
 
   /** Drops items in any state and unblocks those behind them. The call of the `failed` item has ended already. */
@@ -299,23 +289,33 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       if (item !== failed) recall(item, effects)
       if (item.state !== 'finished') item.line.unfinished--
       leaveStage(item)
-      item.state = 'dropped'
+      item.gone = true
+      if (item.isReady) stageOf(item).ready.forget()
+      for (const cursor of item.cursors) if (cursor.next === item) advance(cursor, item)
+      this.#remove(item)
     }
-    this.#leave(effects)
+    for (const item of items) {
+      this.#emitResults(item.batch, effects)
+      for (const index of item.cursors.keys()) offerNext(item, index)
+    }
     this.#shiftLines(effects)
     const [line] = this.#lines
-    for (const index of line.stages.keys()) this.#startWaiting(line, index, effects)
+    for (const index of line.stages.keys()) this.#startReady(line, index, effects)
   }
 
-  /** Emits the completed items at the head, in order. */
-  #leave(effects: Effects): void {
-    for (;;) {
-      const item = this.#items.get(this.#head)
-      if (item === undefined || (item.state !== 'finished' && item.state !== 'dropped')) return
-      this.#items.delete(this.#head++)
-      if (item.state === 'dropped') this.#held--
-      else effects.push({ kind: 'result', sequence: item.sequence, value: item.value })
+  /** Emits the finished items at the head of a batch, in order. */
+  #emitResults(batch: Batch, effects: Effects): void {
+    for (let item = batch.first; item?.state === 'finished'; item = batch.first) {
+      this.#remove(item)
+      effects.push({ kind: 'result', sequence: item.sequence, value: item.value })
     }
+  }
+
+  #remove(item: Item): void {
+    const { batch } = item
+    this.#items.delete(item.sequence)
+    unlink(item)
+    if (batch.first === undefined && batch.id !== undefined) this.#batches.delete(batch.id)
   }
 
   /** Retires drained chains and starts the next one. */
@@ -323,7 +323,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     while (this.#lines.length > 1 && this.#lines[0].unfinished === 0) {
       this.#lines.shift()
       if (this.#lines.length === 1) effects.push({ kind: 'reconfigured' })
-      this.#startWaiting(this.#lines[0], 0, effects)
+      this.#startReady(this.#lines[0], 0, effects)
     }
   }
 }
@@ -332,9 +332,21 @@ function stageOf(item: Item): Stage {
   return item.line.stages[item.stage]!
 }
 
+/** Queues the next item of `item`'s batch for a slot of a stage, if it has arrived there and the batch may start another. */
+function offerNext({ cursors, line }: Item, index: number): void {
+  const { next, started } = cursors[index]!
+  if (next?.stage === index && started < line.stages[index]!.plan.concurrency) makeReady(next)
+}
+
+function makeReady(item: Item): void {
+  if (item.isReady) return
+  item.isReady = true
+  stageOf(item).ready.push(item)
+}
+
 function recall(item: Item, effects: Effects): void {
   if (item.state === 'running') effects.push({ kind: 'cancel', sequence: item.sequence })
-  if (item.state === 'pausing') effects.push({ kind: 'cancel-timer', sequence: item.sequence })
+  if (item.state === 'pausing' && !item.isReady) effects.push({ kind: 'cancel-timer', sequence: item.sequence })
 }
 
 function endCall(stage: Stage): void {
@@ -342,9 +354,23 @@ function endCall(stage: Stage): void {
   stage.isolated = false
 }
 
+function enterStage(item: Item): void {
+  const stage = stageOf(item)
+  const cursor = item.cursors[item.stage]!
+  stage.queued--
+  stage.running++
+  cursor.started++
+  advance(cursor, item)
+  offerNext(item, item.stage)
+}
+
 function leaveStage(item: Item): void {
-  if (item.state === 'running') endCall(stageOf(item))
-  if (item.state === 'pausing') stageOf(item).due.delete(item)
-  if (item.state === 'waiting') stageOf(item).queued--
-  if (item.state === 'running' || item.state === 'pausing') stageOf(item).running--
+  if (item.state === 'finished') return
+  const stage = stageOf(item)
+  if (item.state === 'running') endCall(stage)
+  if (item.state === 'waiting') stage.queued--
+  else {
+    stage.running--
+    item.cursors[item.stage]!.started--
+  }
 }

@@ -1,16 +1,18 @@
-/** The runtime state of pipeline items and stages. */
+/** The runtime state of pipeline items, stages and batches. */
 
+import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
 import type { Charges } from '../../delivery/core/failure-policy.ts'
 import type { StageCounters, StagePlan, StageStatus } from './types.ts'
 
-/** `pausing` is the delay before a retry. `finished` has a result, and `dropped` has none. */
-export type ItemState = 'waiting' | 'running' | 'pausing' | 'finished' | 'dropped'
+/** `pausing` is the wait for a retry or for a failing pool. A `finished` item waits for the earlier items of its batch. */
+export type ItemState = 'waiting' | 'running' | 'pausing' | 'finished'
 
 export interface Item {
   readonly sequence: number
   readonly line: StageChain
-  /** The node that submitted it. Undefined for the coordinator. */
-  readonly submitter: string | undefined
+  readonly batch: Batch
+  /** Its batch's progress at each stage of `line`. */
+  readonly cursors: Cursor[]
   /** The value that entered the pipeline. */
   readonly original: unknown
   /** The current stage's input, or the final result. */
@@ -18,25 +20,44 @@ export interface Item {
   /** Index into `line.stages`. */
   stage: number
   state: ItemState
+  /** It is in its stage's `ready` queue. */
+  isReady: boolean
+  /** It has left the pipeline without a result. */
+  gone: boolean
   /** Attempts made at this stage. */
   attempts: number
   /** What its attempts at this stage have cost. Undefined until one fails. */
   charges: Charges | undefined
+  previous: Item | undefined
+  next: Item | undefined
 }
 
-/** Items start a stage in entry order, whatever the concurrency of earlier stages. */
+/** The items of one caller, as a linked list in entry order. They keep their order, and they fail together. */
+export interface Batch {
+  /** Undefined for a single item. */
+  readonly id: number | undefined
+  first: Item | undefined
+  last: Item | undefined
+}
+
+/** The progress of one batch at one stage. */
+export interface Cursor {
+  /** The batch's next item to start the stage. It may still be at an earlier stage. */
+  next: Item | undefined
+  /** Items that are running or pausing. At most `plan.concurrency`, so that a retry is not overtaken. */
+  started: number
+}
+
 export interface Stage {
   readonly plan: StagePlan
   readonly counters: StageCounters
-  /** The sequence number of the next item to start. Earlier items have started or were dropped. */
-  next: number
-  /** At most `plan.concurrency`. A pause before a retry keeps the slot, or a later item would overtake. */
+  /** The items that need only a free slot. A batch has at most one new item here, so batches are served round robin. */
+  readonly ready: RemovableQueue<Item>
+  /** Items that are running or pausing. */
   running: number
   queued: number
-  /** Calls in flight: `running` without the items that pause. */
+  /** Calls in flight. At most `plan.concurrency`. */
   calls: number
-  /** Pausing items whose retry delay has passed, oldest first. They wait here only for an isolated call. */
-  readonly due: Set<Item>
   /** True while a suspected poison item has the stage to itself. */
   isolated: boolean
 }
@@ -44,25 +65,20 @@ export interface Stage {
 /** The stages of one configuration. */
 export interface StageChain {
   readonly stages: Stage[]
-  /** Items that are neither finished nor dropped. */
+  /** Items that are neither finished nor gone. */
   unfinished: number
 }
 
-export function createStageChain(
-  plans: readonly StagePlan[],
-  first: number,
-  before: StageChain | undefined
-): StageChain {
+export function createStageChain(plans: readonly StagePlan[], before: StageChain | undefined): StageChain {
   const stages = plans.map((plan): Stage => {
     const same = before?.stages.find((stage) => stage.plan.name === plan.name)
     return {
       plan,
       counters: same?.counters ?? { in: 0, out: 0, failed: 0, retried: 0, skipped: 0, deadLettered: 0 },
-      next: first,
+      ready: new RemovableQueue(),
       running: 0,
       queued: 0,
       calls: 0,
-      due: new Set(),
       isolated: false
     }
   })
@@ -72,4 +88,53 @@ export function createStageChain(
 export function statusOf(stage: Stage): StageStatus {
   const { plan, counters, queued, running } = stage
   return { name: plan.name, agent: plan.agent, ...counters, queued, running }
+}
+
+/** Adds a new item to the end of a batch. */
+export function append(batch: Batch, line: StageChain, sequence: number, value: unknown): Item {
+  const { last } = batch
+  const cursors = last?.line === line ? last.cursors : line.stages.map(createCursor)
+  const item: Item = {
+    sequence,
+    line,
+    batch,
+    cursors,
+    original: value,
+    value,
+    stage: 0,
+    state: 'waiting',
+    isReady: false,
+    gone: false,
+    attempts: 0,
+    charges: undefined,
+    previous: last,
+    next: undefined
+  }
+  if (last === undefined) batch.first = item
+  else last.next = item
+  batch.last = item
+  for (const cursor of cursors) cursor.next ??= item
+  return item
+}
+
+function createCursor(): Cursor {
+  return { next: undefined, started: 0 }
+}
+
+export function unlink({ batch, previous, next }: Item): void {
+  if (previous === undefined) batch.first = next
+  else previous.next = next
+  if (next === undefined) batch.last = previous
+  else next.previous = previous
+}
+
+/** Moves a cursor past an item. Items that entered after a reconfiguration have their own cursors. */
+export function advance(cursor: Cursor, { next, line }: Item): void {
+  cursor.next = next?.line === line ? next : undefined
+}
+
+export function itemsOf({ first }: Batch): Item[] {
+  const items: Item[] = []
+  for (let item = first; item !== undefined; item = item.next) items.push(item)
+  return items
 }

@@ -53,8 +53,8 @@ export interface StageStatus extends StageCounters {
 }
 
 export type PipelineInput =
-  /** Adds an item with the number `nextSequence`, while `capacity` is above 0. `submitter` is set for another node. */
-  | { kind: 'enter'; value: unknown; submitter?: string | undefined }
+  /** Adds an item with the number `nextSequence`. Without `batch`, it is a batch of its own. */
+  | { kind: 'enter'; value: unknown; batch?: number | undefined }
   | { kind: 'succeeded'; sequence: number; attempt: number; value: unknown }
   /** `worker` is the node that failed the item, or the process that was lost with it. `outcome` defaults to 'failed'. */
   | {
@@ -70,12 +70,12 @@ export type PipelineInput =
       /** See `Failure`. */
       borrow?(): boolean
     }
+  /** The call was not made, because the stage's pool is failing. The item pauses until its next `timer`. */
+  | { kind: 'held'; sequence: number; attempt: number }
   /** Crashes may have been taken back from an item whose call is in flight. */
   | { kind: 'acquitted'; sequence: number }
-  /** The item's retry timer fired. */
+  /** The item's pause is over. */
   | { kind: 'timer'; sequence: number }
-  /** A result was consumed, which frees a slot. */
-  | { kind: 'release' }
   /** Cancels an item. */
   | { kind: 'withdraw'; sequence: number }
   /** The stages for items that enter from now on. */
@@ -109,15 +109,13 @@ export type PipelineEffect =
   | { kind: 'cancel'; sequence: number }
   | { kind: 'set-timer'; sequence: number; delay: number }
   | { kind: 'cancel-timer'; sequence: number }
-  /** In the order that items entered. */
+  /** In the order that the items of a batch entered. */
   | { kind: 'result'; sequence: number; value: unknown }
   | { kind: 'skipped' | 'dead-lettered'; loss: Loss }
   /** Keep a dead letter of an item that reached `maxCrashes`. The effect of the stage's own policy follows. */
   | { kind: 'poisoned'; loss: Loss }
-  /** An item exhausted its attempts under 'stop' or 'retry'. `unfinished` lists it and the items that fail with it. */
+  /** An item exhausted its attempts under 'stop' or 'retry'. `unfinished` lists the items of its batch, which fail with it. */
   | { kind: 'stopped'; loss: Loss; unfinished: number[] }
-  /** The pipeline is no longer full. */
-  | { kind: 'room' }
   /** All previous configurations have drained. */
   | { kind: 'reconfigured' }
   /** Nothing is in flight. */

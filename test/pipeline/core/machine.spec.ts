@@ -3,14 +3,14 @@ import { PipelineMachine } from '../../../src/pipeline/core/machine.ts'
 import type { PipelineEffect, PipelineInput, StagePlan } from '../../../src/pipeline/core/types.ts'
 import { plan } from './world.ts'
 
-function setUp(stages: StagePlan[], highWatermark = 10, random = () => 1) {
-  const machine = new PipelineMachine({ stages, highWatermark, random })
+function setUp(stages: StagePlan[], random = () => 1) {
+  const machine = new PipelineMachine({ stages, random })
   function handle(input: PipelineInput): PipelineEffect[] {
     const effects: PipelineEffect[] = []
     machine.handle(input, 0, effects)
     return effects
   }
-  const enter = (...values: unknown[]) => values.flatMap((value) => handle({ kind: 'enter', value }))
+  const enter = (...values: unknown[]) => values.flatMap((value) => handle({ kind: 'enter', value, batch: 0 }))
   const succeed = (sequence: number, value: unknown, attempt = 1) =>
     handle({ kind: 'succeeded', sequence, attempt, value })
   const fail = (sequence: number, attempt = 1) => handle({ kind: 'failed', sequence, attempt, error: 'broken' })
@@ -111,7 +111,7 @@ describe('core/pipeline: machine', () => {
     })
   }
 
-  it('keeps the slot during a retry delay to preserve order', () => {
+  it('lets no later item of the batch overtake a retry', () => {
     const { enter, fail, handle } = setUp([plan('a')])
     enter(1, 2)
     assert.deepEqual(kinds(fail(0)), ['set-timer'])
@@ -144,15 +144,31 @@ describe('core/pipeline: machine', () => {
     assert.deepEqual(calls(enter(4)), ['a 3'])
   })
 
-  it('is full at the high watermark until results are released', () => {
-    const { machine, enter, succeed, handle } = setUp([plan('a', { concurrency: 9 })], 2)
+  it('serves batches round robin, and emits their results independently', () => {
+    const { enter, succeed, handle } = setUp([plan('a')])
+    enter(1, 2, 3, 4)
+    handle({ kind: 'enter', value: 'single' })
+    assert.deepEqual(calls(succeed(0, 1)), ['a 4'])
+    assert.deepEqual(kinds(succeed(4, 'single')), ['result', 'call'])
+  })
+
+  it('gives the slot of a retrying item to another batch, but not to its own', () => {
+    const { enter, fail, succeed, handle } = setUp([plan('a')])
     enter(1, 2)
-    assert.equal(machine.capacity, 0)
-    assert.throws(() => enter(3), RangeError)
-    succeed(0, 1)
-    assert.equal(machine.capacity, 0, 'an unconsumed result still counts')
-    assert.deepEqual(kinds(handle({ kind: 'release' })), ['room'])
-    assert.equal(machine.capacity, 1)
+    handle({ kind: 'enter', value: 'single' })
+    assert.deepEqual(calls(fail(0)), ['a 2'])
+    assert.deepEqual(calls(handle({ kind: 'timer', sequence: 0 })), [])
+    assert.deepEqual(calls(succeed(2, 'single')), ['a 0'])
+  })
+
+  it('counts no attempt for an item that a failing pool holds', () => {
+    const { machine, enter, succeed, handle } = setUp([plan('a')])
+    enter(1)
+    handle({ kind: 'enter', value: 'single' })
+    assert.deepEqual(calls(handle({ kind: 'held', sequence: 0, attempt: 1 })), ['a 1'])
+    succeed(1, 'single')
+    assert.partialDeepStrictEqual(handle({ kind: 'timer', sequence: 0 }), [{ kind: 'call', attempt: 1 }])
+    assert.equal(machine.status[0]!.retried, 0)
   })
 
   it('finishes in-flight items on the old stages and runs new items on the new ones', () => {
@@ -191,6 +207,6 @@ describe('core/pipeline: machine', () => {
     assert.deepEqual(kinds(handle({ kind: 'withdraw', sequence: 1 })), ['cancel-timer'])
     assert.deepEqual(kinds(handle({ kind: 'withdraw', sequence: 0 })), ['cancel'])
     assert.deepEqual(kinds(handle({ kind: 'withdraw', sequence: 3 })), ['cancel', 'idle'])
-    assert.equal(machine.capacity, 10)
+    assert.equal(machine.inFlight, 0)
   })
 })

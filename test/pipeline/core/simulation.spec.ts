@@ -9,7 +9,7 @@ const all = only === undefined ? Array.from({ length: 1_000 }, (_, i) => i + 1) 
 
 describe('core/pipeline: simulation', () => {
   for (const { seeds, label } of seedTiers(all, 50))
-    it(`stays ordered and bounded without loss or duplicates ${label}`, () => {
+    it(`keeps batches ordered and apart, without loss or duplicates ${label}`, () => {
       const fates = new Set<string>()
       for (const seed of seeds) {
         const random = seeded(seed)

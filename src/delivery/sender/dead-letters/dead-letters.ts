@@ -196,18 +196,26 @@ export class DeadLetterQueue implements DeadLetters {
     await this.#add(head, draft, claim, others, lost.resent)
   }
 
-  /** Stores the failed item of a stage with `onError: 'dead-letter'`. Never rejects. */
-  async addItem(item: LostItem): Promise<void> {
+  /** Stores the failed item of a stage with `onError: 'dead-letter'`. Resolves with false if it cannot. */
+  async addItem(item: LostItem, isUnreported: boolean): Promise<boolean> {
     const { agent, pipeline, stage, sequence, error, attempts } = item
     const code = toRemoteShape(error).code
     const letter = { agent, code, reason: reasonOf(error), attempts }
     try {
       const draft = this.#components.itemDraft(item)
       const head = { ...letter, id: `${pipeline}/${draft.idText}`, peer: '', number: 0 }
-      await this.#add({ ...head, pipeline: [pipeline, stage, sequence] }, draft, undefined, [])
+      await this.#add({ ...head, pipeline: [pipeline, stage, sequence] }, draft, undefined, [], isUnreported)
+      return true
     } catch (cause) {
       this.#reportStoreFailure(letter, cause)
+      return false
     }
+  }
+
+  /** The program has read the dead letters of a pipeline, so they are no longer unreported. */
+  itemsRead(pipeline: string): void {
+    for (const entry of this.#components.letterStore.list(undefined))
+      if (entry.id.startsWith(`${pipeline}/`)) Object.assign(entry, { isUnreported: false })
   }
 
   /** Stores a publication that a queue group or a subscription's handler gave up on. Never rejects. */
