@@ -212,6 +212,7 @@ export class LinkTable implements Links, LinkOwner {
     only: Partial<Pick<StreamLink, 'protocol' | 'transport'>> & { lanes?: readonly Lane[] } = {}
   ): void {
     const { protocol, transport, lanes = LANES } = only
+    this.reconnections.onPathReplaced(peer)
     for (const link of [...this.#outbound.to(peer)]) {
       if (link.transport !== transport || !lanes.includes(link.lane)) continue
       if ((protocol ?? link.protocol) === link.protocol) this.#retire(link)

@@ -425,8 +425,10 @@ export class Caller {
     const { template, ticket, options } = request
     const now = links.iteration.monotonic
     const timedOut = error !== undefined && hasCode(error, 'ERR_TIMEOUT')
+    // A timeout that the caller has shortened concerns only its own circuit.
+    const isImpatient = timedOut && options.timeout !== undefined && options.timeout < this.defaultTimeout(template)
     const outcome = timedOut
-      ? outcomeOfTimeout(member, call)
+      ? outcomeOfTimeout(member, call, isImpatient)
       : callOutcomeOf(error === undefined ? undefined : codeOf(error), wasThrown(error))
     router.ended(member, type, outcome, now, began, error)
     pools.ended(template, ticket, member)
@@ -434,8 +436,8 @@ export class Caller {
     else if (member.target.timeoutCircuits?.size) router.timeouts.ended(member.target, timedCallOf(request), outcome)
     if (outcome === 'success') stalls.progressed(template)
     // A timeout counts too, because only a worker that has many more of them than the others is ejected.
-    const judged =
-      error === undefined || (timedOut ? call?.started !== false : outcome === 'success' && isWorkerFault(error))
+    const isSlow = timedOut && !isImpatient && call?.started !== false && began >= member.target.pathSince
+    const judged = error === undefined || isSlow || (outcome === 'success' && isWorkerFault(error))
     if (judged && !isPinned(options.constraints)) router.handled(member, template, error !== undefined, now)
     if (error !== undefined) resolver.failed(member, error)
   }
@@ -448,7 +450,8 @@ function hasAnnounced({ operations, durations, target }: Member, { operation }: 
 }
 
 /** A timeout concerns the whole target only if it ends a probe that the worker has not even confirmed. */
-function outcomeOfTimeout({ target }: Member, call: OpenCall | undefined): CallOutcome {
+function outcomeOfTimeout({ target }: Member, call: OpenCall | undefined, isImpatient: boolean): CallOutcome {
+  if (isImpatient) return call?.started === false ? 'late' : 'neutral'
   return target.circuit?.state === 'half-open' && call?.started === undefined ? 'failure' : 'late'
 }
 

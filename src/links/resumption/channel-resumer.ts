@@ -36,13 +36,15 @@ interface PeerChannels extends ChannelOwner {
 export class ChannelResumer {
   readonly #options: ChannelResumerOptions
   readonly #changed: (peer: string) => void
+  readonly #moved: (peer: string) => void
   readonly #peers = new Map<string, PeerChannels>()
   readonly #attempts = new Map<ResumableChannel, AbortController>()
 
-  /** `changed` is called when a channel with the peer is suspended, or no longer is. */
-  constructor(options: ChannelResumerOptions, changed: (peer: string) => void) {
+  /** `changed` is called when a channel with the peer is suspended, or no longer is, and `moved` when it has a new carrier. */
+  constructor(options: ChannelResumerOptions, changed: (peer: string) => void, moved: (peer: string) => void) {
     this.#options = options
     this.#changed = changed
+    this.#moved = moved
   }
 
   listen(): void {
@@ -186,6 +188,7 @@ export class ChannelResumer {
 
   #continue(channel: ResumableChannel, carrier: Channel, received: number): void {
     this.#cancel(channel)
+    this.#moved(channel.peer)
     channel.continueOn(carrier, received)
     this.#changed(channel.peer)
   }

@@ -86,6 +86,8 @@ export class Reconnections {
   readonly channels: ChannelResumer
   /** Set by membership. */
   standingOf: (peer: string) => PeerStanding | undefined = () => undefined
+  /** Set by routing. Called when traffic with the peer has moved to another connection or transport. */
+  onPathReplaced: (peer: string) => void = () => {}
   readonly #options: ReconnectionsOptions
   readonly #contacts = new BoundedMap<string, Contact>(MAX_PEERS)
   readonly #gone = new BoundedSet<string>(MAX_PEERS)
@@ -102,7 +104,11 @@ export class Reconnections {
   constructor(options: ReconnectionsOptions) {
     this.#options = options
     this.#anyPeer = new Contact(options.limits, options.clock.monotonic())
-    this.channels = new ChannelResumer(options, (peer) => this.changed(peer))
+    this.channels = new ChannelResumer(
+      options,
+      (peer) => this.changed(peer),
+      (peer) => this.onPathReplaced(peer)
+    )
     if (this.isEnabled) this.channels.listen()
   }
 
@@ -330,6 +336,7 @@ export class Reconnections {
     if (this.#isBack(peer, absence)) {
       this.#contacts.get(peer)!.returnedAt = now
       this.#endAbsence(peer)
+      this.onPathReplaced(peer)
       this.#notify(peer, 'up', absence)
       this.#options.emit({ kind: 'peer-reconnected', peer })
       return

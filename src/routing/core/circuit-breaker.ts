@@ -109,6 +109,11 @@ export class CircuitBreaker {
     this.#probeDeadline = -Infinity
   }
 
+  /** Call before discarding a breaker whose failures no longer count. */
+  reset(): void {
+    if (this.state !== 'closed') this.#close()
+  }
+
   #open(now: number): void {
     const longest = backoff(CIRCUIT.coolDown, this.#openings++, CIRCUIT.maxCoolDown)
     const jittered = longest / 2 + (longest / 2) * this.#random()

@@ -7,7 +7,8 @@ const CAPACITY_CODES = new Set(['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_OVERL
 
 /**
  * 'refused' lowers the concurrency limit but never opens a circuit. 'neutral' has no effect: for example, the caller
- * cancelled or there was no handler. 'late' is a request that timed out, which concerns only its `TimeoutCircuit`.
+ * cancelled, its short timeout expired, or there was no handler. 'late' is a request that timed out. It lowers the
+ * concurrency limit, and opens only its `TimeoutCircuit`.
  */
 export type CallOutcome = 'success' | 'failure' | 'refused' | 'late' | 'neutral'
 

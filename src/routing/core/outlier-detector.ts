@@ -251,6 +251,11 @@ export class OutlierDetector<Worker> {
     this.#proven.delete(worker)
     this.#new.forget(worker)
     this.#resumed.forget(worker)
+    this.pardon(worker)
+  }
+
+  /** Forgets the worker's failures, and ends its ejection. */
+  pardon(worker: Worker): void {
     const record = this.#records.get(worker)
     if (this.#records.delete(worker)) this.#recovered(record!)
   }

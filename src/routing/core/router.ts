@@ -364,6 +364,24 @@ export class Router {
     return group.flows.of(operation.type).outliers.nextProbe(now, items, (item) => item, pool, party)
   }
 
+  /**
+   * Traffic with the node has moved to another connection or transport. The failures so far, and those of the calls in
+   * flight, may be the old path's, so they count neither for circuits, nor for ejection, nor for the concurrency limit.
+   */
+  pathReplaced(peer: string, now: number): void {
+    for (const { targets, flows } of this.#groups.values()) {
+      const target = targets.get(peer)
+      if (target === undefined) continue
+      target.pathSince = now
+      target.answeredFrom = Math.max(target.answeredFrom, now)
+      target.circuit?.reset()
+      this.#forget(target)
+      for (const { breaker } of target.timeoutCircuits?.values() ?? []) breaker.reset()
+      this.timeouts.forget(target)
+      for (const { outliers } of flows.all()) outliers.pardon(target)
+    }
+  }
+
   /** Reports a request that timed out, after `ended`. */
   timedOut({ target }: Member, call: TimedCall, now: number, began: number): void {
     if (target.members.length > 0 && began >= target.answeredFrom) this.timeouts.timedOut(target, call, now, began)
@@ -458,7 +476,7 @@ export class Router {
   ): void {
     if (member.inFlight > 0) member.inFlight--
     if (type === undefined) member.streams?.ended(now, 'answered')
-    else this.#released(member.target, type, outcome, now)
+    else this.#released(member.target, type, (began ?? now) < member.target.pathSince ? 'neutral' : outcome, now)
     this.report(member, outcome, now, began, cause)
   }
 

@@ -36,6 +36,8 @@ export interface Target {
   probedAt: number | undefined
   /** When the latest call that it has answered began, in monotonic ms. Failures of earlier calls are out of date. */
   answeredFrom: number
+  /** When the path to its node was last replaced, in monotonic ms. Earlier calls say nothing about the target. */
+  pathSince: number
   timeoutCircuits: Map<string, TimeoutCircuit> | undefined
   readonly group: TargetGroup
   /** Indexed by flow, and created on first use. */
@@ -184,6 +186,7 @@ export class TargetGroup {
         circuit: undefined,
         probedAt: undefined,
         answeredFrom: Number.NEGATIVE_INFINITY,
+        pathSince: Number.NEGATIVE_INFINITY,
         timeoutCircuits: undefined,
         group: this,
         flows: []

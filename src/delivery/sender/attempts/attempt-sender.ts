@@ -93,7 +93,8 @@ export class AttemptSender<S extends PendingSend> {
       outcome === undefined &&
       attempt.loss === undefined &&
       (error === undefined || isWorkerFault(error))
-    if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now, send)
+    const isFair = judged && !isPinned(send.constraints) && (error === undefined || !this.#wasImpatient(attempt, error))
+    if (isFair) router.handled(member, template, error !== undefined, now, send)
     if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now, send)
     if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = send.isReleased = false
     if ((judged && error === undefined) || send.hasEndedTurn) router.itemSucceeded(member, template, began, send)
@@ -103,12 +104,16 @@ export class AttemptSender<S extends PendingSend> {
     resolver.failed(member, error)
   }
 
-  #outcomeOf({ loss, run, timeout }: Attempt<S>, error: unknown): CallOutcome {
+  /** A timeout that this sender has shortened says little about the worker. */
+  #wasImpatient({ timeout }: Attempt<S>, error: unknown): boolean {
+    return codeOf(error) === 'ERR_TIMEOUT' && !wasThrown(error) && timeout < this.#components.limits.deliveryTimeout
+  }
+
+  #outcomeOf(attempt: Attempt<S>, error: unknown): CallOutcome {
+    const { loss, run } = attempt
     if (error === undefined) return 'success'
     const code = codeOf(error)
-    // A timeout that this sender has shortened says little about the worker.
-    if (loss !== undefined)
-      return code === 'ERR_TIMEOUT' && timeout < this.#components.limits.deliveryTimeout ? 'late' : 'failure'
+    if (loss !== undefined) return this.#wasImpatient(attempt, error) ? 'neutral' : 'failure'
     if (run === 'unsent') return 'neutral'
     // A worker that reports a handler's timeout or a postponement is reachable.
     return code === 'ERR_TIMEOUT' || code === 'ERR_POSTPONED' ? 'success' : callOutcomeOf(code, wasThrown(error))
