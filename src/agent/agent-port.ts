@@ -49,7 +49,7 @@ export interface AgentNode {
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   readonly resolver: Pick<
     Resolver,
-    'placed' | 'absent' | 'members' | 'resolve' | 'routeToUnlisted' | 'awaitsReturn' | 'recipients' | 'reportSkipped'
+    'placed' | 'absent' | 'members' | 'resolve' | 'routeToUnlisted' | 'awaitsReturn' | 'recipients' | 'whenListed'
   >
   /** That of a request, in ms. */
   defaultTimeout(template: Template): number

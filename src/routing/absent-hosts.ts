@@ -1,4 +1,4 @@
-/** Lets calls wait while the only hosts of an agent are reconnecting. */
+/** Remembers the instances on absent hosts, so that calls can wait for them and calls to all instances include them. */
 
 import type { Operation } from '../../protocols/jobs/messages.ts'
 import { affinity, hashText, memberHash } from '../base/core/hash.ts'
@@ -6,13 +6,13 @@ import { afterStall, type WaitBounds } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { isAway } from '../links/core/peer-state.ts'
 import type { PeerChange, Reconnections } from '../links/resumption/reconnections.ts'
-import type { Coalescer } from '../telemetry/coalesce.ts'
+import type { Membership } from '../membership/types.ts'
 import { mayHandle } from './core/candidates.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
 import type { Route, Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
 import { reconnectingError } from './errors.ts'
-import type { AgentChange, SkipEvent } from './events.ts'
+import type { AgentChange } from './events.ts'
 import { HostWaiters } from './host-waiters.ts'
 
 export interface AbsentHostsComponents {
@@ -22,8 +22,8 @@ export interface AbsentHostsComponents {
   readonly reconnections: Reconnections
   /** The ms that a host has after its return to announce its agents again. */
   readonly announceTimeout: number
-  readonly coalescer: Coalescer
-  emit(event: SkipEvent): void
+  readonly resumeTimeout: number
+  readonly membership: Pick<Membership, 'member' | 'subscribe'>
 }
 
 interface LostInstance extends Pick<Member, 'instance' | 'operations'> {
@@ -33,13 +33,15 @@ interface LostInstance extends Pick<Member, 'instance' | 'operations'> {
 interface AbsentHost {
   /** The instances of each name that the router has lost. */
   readonly agents: Map<string, Map<string, LostInstance>>
-  /** Runs once the host is back. */
+  /** Runs once an awaited host is back, and from the death of any other. */
   expiry?: Timer
 }
 
 export class AbsentHosts {
   readonly #components: AbsentHostsComponents
   readonly #hosts = new Map<string, AbsentHost>()
+  /** Dead members that this node has never had a link with, as in a sparse overlay. No call waits for them. */
+  readonly #unawaited = new Map<string, AbsentHost>()
   readonly #waiters: HostWaiters
   #isCheckDue = false
 
@@ -47,6 +49,11 @@ export class AbsentHosts {
     this.#components = components
     this.#waiters = new HostWaiters(components.clock)
     components.reconnections.onChange((change) => this.#peerChanged(change))
+    components.membership.subscribe(({ kind, member: { record } }) => {
+      if (kind !== 'entry') return
+      this.#unawaited.get(record.peer)?.expiry?.cancel()
+      this.#unawaited.delete(record.peer)
+    })
   }
 
   #peerChanged({ peer, state }: PeerChange): void {
@@ -65,11 +72,22 @@ export class AbsentHosts {
     if (kind === 'agent-up') {
       this.#hosts.get(peer)?.agents.get(name)?.delete(instance)
       if (!this.isEmpty) this.#checkSoon()
-    } else if (kind === 'agent-down' && this.#components.reconnections.isReconnecting(peer)) {
-      const host = this.#hosts.get(peer) ?? { agents: new Map() }
-      host.agents.set(name, (host.agents.get(name) ?? new Map()).set(instance, { peer, instance, operations }))
-      this.#hosts.set(peer, host)
     }
+    const hosts = kind === 'agent-down' ? this.#tableFor(peer) : undefined
+    if (hosts === undefined) return
+    const { clock, resumeTimeout } = this.#components
+    const host: AbsentHost = hosts.get(peer) ?? { agents: new Map() }
+    if (hosts === this.#unawaited) host.expiry ??= clock.after(resumeTimeout, () => hosts.delete(peer))
+    host.agents.set(name, (host.agents.get(name) ?? new Map()).set(instance, { peer, instance, operations }))
+    hosts.set(peer, host)
+  }
+
+  /** Undefined unless the peer's agents may return. */
+  #tableFor(peer: string): Map<string, AbsentHost> | undefined {
+    const { reconnections, membership } = this.#components
+    if (reconnections.isReconnecting(peer)) return this.#hosts
+    const isUnawaited = membership.member(peer)?.state === 'dead' && reconnections.stateOf(peer) !== 'gone'
+    return isUnawaited ? this.#unawaited : undefined
   }
 
   /** A host may announce thousands of agents at once. */
@@ -96,7 +114,7 @@ export class AbsentHosts {
     const members = (group && constraints && only(group, constraints))?.members ?? [...(group?.members() ?? [])]
     const peers = members.filter((member) => fits(member, constraints)).map(({ target }) => target.locality.peer)
     if (!peers.every((peer) => reconnections.isReconnecting(peer))) return []
-    return [...peers, ...peersOf(this.#lost(name, constraints))]
+    return [...peers, ...peersOf(this.lost(name, constraints))]
   }
 
   /** Keeps the `awaited` hosts being dialled, and returns whether there are any. A waiting call repeats it. */
@@ -129,7 +147,7 @@ export class AbsentHosts {
     const now = clock.monotonic()
     const handles = ({ operations }: Pick<Member, 'operations'>): boolean =>
       mayHandle({ operations, lacks: undefined }, operation, now)
-    if (!router.handles(route, now, constraints)) return this.#lost(name, constraints).filter(handles)
+    if (!router.handles(route, now, constraints)) return this.lost(name, constraints).filter(handles)
     const { key, peer, instance } = constraints ?? {}
     const group = router.group(name)
     // A local instance takes over the keys, because this node cannot tell its own outage from the loss of all its peers.
@@ -137,41 +155,41 @@ export class AbsentHosts {
     const score = (hash: number): number => affinity(hashText(key), hash)
     const owner = group?.owner(key, handles)
     if (owner === undefined) return []
-    return this.returning(name).filter(
+    return this.#keyHolders(name).filter(
       (lost) => handles(lost) && score(memberHash(lost.peer, lost.instance)) > score(owner.hash)
     )
   }
 
   /**
-   * The lost instances that still count as instances, because hosts return one by one from a shared outage.
+   * The lost instances that keep their keys, because hosts return one by one from a shared outage.
    * Empty if another host is steady, which shows that the outage is not this node's.
    */
-  returning(name: string): LostInstance[] {
+  #keyHolders(name: string): LostInstance[] {
     const { router, reconnections, self } = this.#components
-    const group = router.group(name)
     const isSteady = (peer: string): boolean =>
       peer === self ? !reconnections.isIsolated : reconnections.isSteady(peer)
-    if (this.isEmpty || group?.targets.keys().some(isSteady)) return []
-    return this.#unrouted(name, undefined)
+    return router.group(name)?.targets.keys().some(isSteady) ? [] : this.#unrouted(name, this.lost(name))
   }
 
-  /** Reports the lost instances that a call to all of them leaves out. */
-  reportSkipped(agent: string, constraints: RouteConstraints): void {
-    const { coalescer, emit } = this.#components
-    if (this.#hosts.size === 0 || this.returning(agent).length > 0) return
-    for (const { peer, instance } of this.#unrouted(agent, constraints))
-      coalescer.note(`skipped ${peer} ${agent} ${instance}`, 0, (count) =>
-        emit({ kind: 'instance-skipped', agent, instance, peer, count })
-      )
+  /** The instances that are missing from the router, but may return. */
+  returning(name: string): LostInstance[] {
+    const unawaited = this.#unawaited.values().flatMap(({ agents }) => agents.get(name)?.values() ?? [])
+    return this.#unrouted(name, [...this.lost(name), ...unawaited.filter(({ peer }) => this.#mayReturn(peer))])
   }
 
-  /** The lost instances that no directory result stands for. */
-  #unrouted(name: string, constraints: RouteConstraints | undefined): LostInstance[] {
+  #mayReturn(peer: string): boolean {
+    const member = this.#components.membership.member(peer)
+    return member !== undefined && member.state !== 'left' && member.isLongGone !== true
+  }
+
+  /** Leaves out the instances that a directory result stands for. */
+  #unrouted(name: string, instances: LostInstance[]): LostInstance[] {
     const group = this.#components.router.group(name)
-    return this.#lost(name, constraints).filter(({ peer }) => group?.member(peer, ANY_INSTANCE) === undefined)
+    return instances.filter(({ peer }) => group?.member(peer, ANY_INSTANCE) === undefined)
   }
 
-  #lost(name: string, { peer, instance }: RouteConstraints = {}): LostInstance[] {
+  /** The matching instances on reconnecting hosts that the router has lost. */
+  lost(name: string, { peer, instance }: RouteConstraints = {}): LostInstance[] {
     const lost = this.#hosts.values().flatMap(({ agents }) => agents.get(name)?.values() ?? [])
     return [...lost].filter((one) => (peer ?? one.peer) === one.peer && (instance ?? one.instance) === one.instance)
   }
@@ -197,7 +215,7 @@ export class AbsentHosts {
   }
 
   stop(): void {
-    for (const { expiry } of this.#hosts.values()) expiry?.cancel()
+    for (const { expiry } of [...this.#hosts.values(), ...this.#unawaited.values()]) expiry?.cancel()
     this.#waiters.stop()
   }
 }

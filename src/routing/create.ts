@@ -9,7 +9,7 @@ import { AbsentHosts } from './absent-hosts.ts'
 import type { CircuitEvent } from './core/circuit-breaker.ts'
 import type { EjectionEvent } from './core/outlier-detector.ts'
 import { Router } from './core/router.ts'
-import type { AgentChange, PeerEvent, SkipEvent } from './events.ts'
+import type { AgentChange, PeerEvent } from './events.ts'
 import { ForeignTable } from './foreign-hosts.ts'
 import { PlacedHosts } from './placed-hosts.ts'
 import { Resolver } from './resolver.ts'
@@ -21,7 +21,7 @@ interface Config {
   limits: Limits
 }
 
-interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent | EjectionEvent | SkipEvent> {
+interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent | EjectionEvent> {
   membership: MembershipDriver
   links: Pick<LinkTable, 'reconnections'>
   directory: Directory
@@ -54,12 +54,14 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     widen: (name) => resolver.widen(name)
   })
   const { reconnections } = components.links
+  reconnections.onPathReplaced = (peer) => router.pathReplaced(peer, clock.monotonic())
   const absentHosts = new AbsentHosts({
     ...components,
     self: host.peer,
     router,
     reconnections,
-    announceTimeout: limits.failureTimeout
+    announceTimeout: limits.failureTimeout,
+    resumeTimeout: limits.resumeTimeout
   })
   const changed = (event: AgentChange | PeerEvent, operations?: ReadonlySet<number>): void => {
     if ('instance' in event) absentHosts.agentChanged(event, operations)

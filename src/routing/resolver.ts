@@ -227,9 +227,19 @@ export class Resolver {
     return [...this.members(name), ...(this.placed.has(name) ? [] : this.absent.returning(name))]
   }
 
-  /** Reports the matching instances that are reconnecting and are not `recipients`. */
-  reportSkipped(name: string, constraints: RouteConstraints): void {
-    if (!this.placed.has(name)) this.absent.reportSkipped(name, constraints)
+  /**
+   * Waits until `recipients` is the whole list, and is not empty. Returns undefined if that holds already. Rejects with
+   * `ERR_NOT_JOINED`, or as `resolve` does.
+   */
+  whenListed(
+    { name, peer }: { name: string; peer?: string | undefined },
+    bounds: WaitBounds
+  ): Promise<void> | undefined {
+    const { membership, host } = this.#components
+    const found = (): Promise<void> | undefined =>
+      this.recipients(name).length === 0 ? this.resolve(name, undefined, bounds) : undefined
+    const joining = peer === host.peer ? undefined : membership.whenJoined(bounds)
+    return joining === undefined ? found() : joining.then(found)
   }
 
   /** Removes a directory result if the error shows that the agent or its node is gone. */

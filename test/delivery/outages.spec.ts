@@ -221,37 +221,6 @@ describe('messages during an outage', () => {
     }
   })
 
-  it('do not wait for a dead instance when they go to all and the network works', async () => {
-    const client = await start()
-    for (const i of [0, 1]) await worker(i)
-    await mesh.advance(1_000)
-    isolate(1)
-    await mesh.advance(6_000)
-    assert.equal((await mesh.run(client.send('worker', 0, { ...WORK, to: 'all' }), { limit: 100 })).length, 1)
-  })
-
-  it('report the reconnecting instance that a call to all leaves out', async () => {
-    const client = await start()
-    for (const i of [0, 1]) await worker(i)
-    await mesh.advance(1_000)
-    const callAll = async (target) => {
-      await client.send(target, 0, { ...WORK, to: 'all' })
-      await client.send(target, 1, { ...WORK, to: 'all', delay: 100 })
-      await Array.fromAsync(client.gather(target, 2, WORK))
-      await mesh.advance(2_000)
-    }
-    isolate(1)
-    await mesh.advance(6_000)
-    await callAll('worker')
-    await callAll({ name: 'worker', peer: String(mesh.nodes[0]!.peerId) })
-    await heal()
-    await callAll('worker')
-    assert.deepEqual(
-      eventsOf('instance-skipped').flatMap(({ agent, peer, count }) => Array(count).fill([agent, peer])),
-      Array(3).fill(['worker', String(mesh.nodes[1]!.peerId)])
-    )
-  })
-
   it('move if they are exactly-once only while they have not left the sender', async () => {
     const client = await start({ timeout: 500 })
     const options = { ...WORK, delivery: 'exactly-once' } as const

@@ -1,5 +1,4 @@
 import { isDate } from 'node:util/types'
-import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { aborted, withDeadline } from '../../base/deadline.ts'
 import type { Schedule } from '../../delivery/sender/scheduled/scheduled-send.ts'
@@ -54,19 +53,11 @@ export class AgentSender {
     const { to: _, ...rest } = options
     checkMessage(options)
     const template = this.#templates.for(target, rest)
-    if (template.group === undefined) {
-      const send = (member: Target): Promise<Receipt> => this.one(member, data, rest)
-      return awaitedTogether(() => fanOut(this.#node.resolver, template, options, send))
-    }
-    const kept = cloneData(data)
-    const sequence = (): Promise<number> => this.#sequenceForAll(template, options)
-    return fanOut(
-      this.#node.resolver,
-      template,
-      options,
-      (member, number) => this.one(member, kept, rest, number),
-      sequence
-    )
+    const { resolver } = this.#node
+    const send = (member: Target, kept: unknown, number: number | undefined): Promise<Receipt> =>
+      this.one(member, kept, rest, number)
+    if (template.group === undefined) return awaitedTogether(() => fanOut(resolver, template, data, options, send))
+    return fanOut(resolver, template, data, options, send, () => this.#sequenceForAll(template, options))
   }
 
   /** Obtains one sequence number for all copies. */

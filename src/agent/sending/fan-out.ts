@@ -1,5 +1,6 @@
 /** Implements `send()` with `to: 'all'`. */
 
+import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 import { isErrorCode, MeshError } from '../../../protocols/errors.ts'
 import { type CopyTarget, copyTargets, matchingMembers } from '../../delivery/sender/scheduled/copy-targets.ts'
 import type { Template } from '../../messaging/options/templates.ts'
@@ -7,24 +8,27 @@ import type { Receipt, Target, WaitOptions } from '../../messaging/types.ts'
 import type { AgentNode } from '../agent-port.ts'
 
 /**
- * Sends to every known instance. `nextSequence` obtains the total-order number that all copies share. Rejects with
- * `ERR_NO_RESPONDERS`, or as `receiptsOf` does.
+ * Sends to every instance, including those that are reconnecting. `nextSequence` obtains the total-order number that all
+ * copies share. Rejects with `ERR_NOT_JOINED` or `ERR_NO_RESPONDERS`, or as `receiptsOf` does.
  */
 export async function fanOut(
   resolver: AgentNode['resolver'],
   template: Template,
+  data: unknown,
   wait: WaitOptions,
-  send: (member: Target, number: number | undefined) => Promise<Receipt>,
+  send: (member: Target, data: unknown, number: number | undefined) => Promise<Receipt>,
   nextSequence?: () => Promise<number>
 ): Promise<Receipt[]> {
   const { name } = template
-  // Avoid an await if possible, so the data is encoded before the caller can modify it.
-  if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined, wait)
+  const listing = resolver.whenListed(template, wait)
+  // The caller may modify the data during a wait. If it cannot be copied, the wait is not needed any more.
+  listing?.catch(() => {})
+  const kept = listing === undefined && nextSequence === undefined ? data : cloneData(data)
+  if (listing !== undefined) await listing
   const members = copyTargets(matchingMembers(resolver.recipients(name), template), template)
-  resolver.reportSkipped(name, template)
   const number = nextSequence === undefined ? undefined : await nextSequence()
   // `async` keeps a synchronous throw from preventing the other sends.
-  const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))
+  const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, kept, number))
   return receiptsOf(members, await Promise.allSettled(results))
 }
 

@@ -47,9 +47,9 @@ export function gather(
     if (signal.aborted) throw aborted(signal)
     if (resolver.members(name).length === 0 && resolver.awaitsReturn(name) && !resolver.placed.has(name))
       await resolver.absent.wait(name, undefined, { signal, timeout: timeout ?? defaultTimeout })
-    if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, { signal, timeout })
+    const listing = resolver.whenListed({ ...partsOf(target), name }, { signal, timeout })
+    if (listing !== undefined) await listing
     const members = matchingMembers(resolver.recipients(name), { ...partsOf(target), name })
-    resolver.reportSkipped(name, partsOf(target))
     // Every request listens to this signal.
     setMaxListeners(0, signal)
     const arrivals = members.map(() => Promise.withResolvers<GatherResult>())

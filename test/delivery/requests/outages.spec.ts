@@ -334,11 +334,11 @@ describe('requests during an outage', () => {
     })
   }
 
-  it('gathers without a host that has failed alone', async () => {
+  it('gathers an error for a host that has failed alone', async () => {
     const gather = await startGathering()
     isolate(2)
     await mesh.advance(10_000)
-    assert.deepEqual(await mesh.run(gather()), [1])
+    assert.deepEqual(await mesh.run(gather()), [1, 'ERR_NO_RESPONDERS'])
   })
 
   it('waits for an only host within the timeout of the request', async () => {

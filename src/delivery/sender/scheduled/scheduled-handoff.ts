@@ -27,7 +27,7 @@ export interface HandoffComponents {
   limits: Limits
   store: () => Store
   emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
-  resolver: Pick<Resolver, 'recipients' | 'reportSkipped' | 'resolve'>
+  resolver: Pick<Resolver, 'recipients' | 'whenListed'>
   atMostOnce: Pick<AtMostOnce, 'post'>
   dispatcher: Pick<Dispatcher, 'sendReliably'>
   factory: Pick<TrackedSendFactory, 'restore'>
@@ -146,9 +146,8 @@ export class ScheduledHandoff {
   async #copiesForAll(template: Template, draft: Draft): Promise<Copy[]> {
     const { resolver, totalOrder } = this.#components
     const { name } = template
-    if (resolver.recipients(name).length === 0) await resolver.resolve(name)
+    await resolver.whenListed(template, {})
     const members = matchingMembers(resolver.recipients(name), template)
-    resolver.reportSkipped(name, template)
     const id = draft.idText
     let { extra } = draft
     if (template.group !== undefined) {
