@@ -3,6 +3,7 @@ import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
+import { plural } from '../base/plural.ts'
 import { discardSource } from '../base/source.ts'
 import { createClient } from '../contracts/client.ts'
 import { isTopicContract } from '../contracts/define.ts'
@@ -486,9 +487,10 @@ export class Agent {
 
   /**
    * Withdraws the agent from the mesh, closes its subscriptions, returns unstarted messages to their senders and waits for
-   * running handlers and for the current messages of its queue group members. Handlers that outlast the wait keep
-   * running and can still send. Rejects with `ERR_TIMEOUT` if the mesh was not told within `timeout`, and with
-   * `ERR_ABORTED`. Safe to call twice, and from the agent's own handler.
+   * running handlers, for the backlog of its subscriptions' handlers and for the current messages of its queue group
+   * members. Handlers that outlast the wait keep running and can still send. Its delayed messages stay scheduled.
+   * Rejects with `ERR_ABANDONED` if it had to drop at-least-once work that no sender will repeat, with `ERR_TIMEOUT` if
+   * the mesh was not told within `timeout`, and with `ERR_ABORTED`. Safe to call twice, and from the agent's own handler.
    *
    * @example
    * await planner.close({ timeout: 1_000 })
@@ -499,21 +501,28 @@ export class Agent {
     const { drain = true, timeout = DRAIN_TIMEOUT_MS, signal } = options
     if (typeof drain !== 'boolean') throw invalidOption('drain', 'true or false')
     const subscriptions = [...(this.#subscriptions ?? [])]
-    const members = drain ? subscriptions.filter(({ busy }) => busy) : []
+    // A handler that closes its own agent would wait for itself, and wants no further message.
+    const isOwn = (currentAgent() ?? (currentRun() as ReceiveContext | undefined)?.owner?.agent) === this.name
+    const waits = drain && !isOwn
+    const members = drain ? subscriptions.filter(({ busy, unhandled }) => busy || (waits && unhandled > 0)) : []
     const closing = subscriptions.map((one) =>
-      members.includes(one) ? one.finish().catch(() => {}) : void one.close().catch(() => {})
+      members.includes(one)
+        ? (waits ? one.finishBacklog() : one.finish()).catch(() => {})
+        : void one.close().catch(() => {})
     )
+    const messages = waits ? this.#inbox.unrepeatable : 0
     this.#closing ??= this.#close()
     const announced = withDeadline(this.#closing, this.#node.clock, options)
-    // A handler that closes its own agent would wait for itself.
-    const caller = currentAgent() ?? (currentRun() as ReceiveContext | undefined)?.owner?.agent
-    if (!drain || this.#inbox.active + members.length === 0 || caller === this.name) return announced
+    if (!waits || this.#inbox.active + members.length + messages === 0) return announced
+    let publications = 0
     const work = Promise.all([this.#inbox.finished(), ...closing])
     const finished = withDeadline(work, this.#node.clock, { timeout, signal }).catch((error: MeshError) => {
+      publications = members.reduce((sum, { unhandled }) => sum + unhandled, 0)
       for (const member of members) member.close().catch(() => {})
       if (error.code !== 'ERR_TIMEOUT') throw error
     })
     await Promise.all([announced, finished])
+    if (messages + publications > 0) throw closeAbandoned(this.name, messages, publications)
   }
 
   async #close(): Promise<void> {
@@ -528,7 +537,11 @@ export class Agent {
   }
 
   #assertOpen(): void {
-    if (this.#closed && !this.#inbox.finishing && !this.#subscriptions?.values().some(({ busy }) => busy))
+    if (
+      this.#closed &&
+      !this.#inbox.finishing &&
+      !this.#subscriptions?.values().some(({ busy, unhandled }) => busy || unhandled > 0)
+    )
       throw new MeshError(
         'ERR_STOPPED',
         `Agent "${this.name}" is closed. Register a new instance with \`node.agent()\`.`
@@ -541,4 +554,11 @@ export class Agent {
     const overrides = overridesOf(this.#node.clock, template, options)
     return { overrides, constraints: overrides?.constraints, timeout, signal, idempotent }
   }
+}
+
+function closeAbandoned(agent: string, messages: number, publications: number): MeshError {
+  const counts = `${plural(messages, 'message')} and ${plural(publications, 'publication')}`
+  const remedy = 'Give close() a longer `timeout`, or use acknowledged messages and durable subscriptions.'
+  const details = { ...(messages > 0 && { messages }), ...(publications > 0 && { publications }) }
+  return new MeshError('ERR_ABANDONED', `Agent "${agent}" has closed and abandoned ${counts}. ${remedy}`, { details })
 }

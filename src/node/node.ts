@@ -230,7 +230,7 @@ export interface Node extends AsyncDisposable {
   flush(): Promise<void>
   /**
    * Creates a pipeline coordinated by this node, and resolves once the mesh can find it. Rejects with
-   * `ERR_ALREADY_REGISTERED` if the id is in use in the mesh, or with `ERR_CONFIG`, `ERR_LIMIT`, `ERR_TIMEOUT`,
+   * `ERR_ALREADY_REGISTERED` if this node already has the id, or with `ERR_CONFIG`, `ERR_LIMIT`, `ERR_TIMEOUT`,
    * `ERR_ABORTED` or `ERR_STOPPED`.
    *
    * @example

@@ -3,7 +3,6 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { Broadcast } from '../base/ports.ts'
 import type { HostEnvironment, SimulatedHost } from './host.ts'
-import type { Stream } from './multiplexer.ts'
 
 /** The latest incarnation of each host's broadcast service, by PeerId and by label. */
 export type Broadcasts = Map<string, SimulatedBroadcast>
@@ -15,17 +14,23 @@ interface Message {
   readonly heard: Set<string>
 }
 
+/** The copies of a message that descend from one first hop. Their arrivals are all scheduled when it is sent. */
+interface Branch {
+  isLost: boolean
+}
+
 /**
  * Hosts announce their channels to connected peers. A message spreads from subscriber to subscriber and reaches each at
  * most once, excluding the publisher. A lost message is not retransmitted. Where bandwidth is limited, messages take
  * turns with the connection's channels.
+ *
+ * Gossipsub does not flush its streams, so a host that stops loses the messages that have not reached their first hop.
  */
 export class SimulatedBroadcast implements Broadcast {
   onMessage: Broadcast['onMessage'] = () => 'unproven'
   readonly #host: SimulatedHost
   readonly #environment: HostEnvironment
   readonly #registry: Broadcasts
-  readonly #stream: Stream = {}
   readonly #joined = new Set<string>()
   /** The connected subscribers of each channel. */
   readonly #known = new Map<string, Set<string>>()
@@ -58,7 +63,7 @@ export class SimulatedBroadcast implements Broadcast {
   }
 
   backlog(peer: string): number {
-    return this.#host.connectionTo(peer)?.unsent(this.#host, this.#stream) ?? 0
+    return this.#host.connectionTo(peer)?.unsent(this.#host) ?? 0
   }
 
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
@@ -69,8 +74,10 @@ export class SimulatedBroadcast implements Broadcast {
   #spread(message: Message, hopsSoFar: number): void {
     const { medium } = this.#environment
     const { channel, bytes, heard } = message
-    const bearers = [{ bearer: this as SimulatedBroadcast, time: medium.time.now, hops: hopsSoFar + 1 }]
-    for (const { bearer, time, hops } of bearers) {
+    const bearers: { bearer: SimulatedBroadcast; time: number; hops: number; parent?: Branch }[] = [
+      { bearer: this, time: medium.time.now, hops: hopsSoFar + 1 }
+    ]
+    for (const { bearer, time, hops, parent } of bearers) {
       const from = bearer.#host.label
       for (const peer of bearer.subscribers(channel)) {
         const receiver = bearer.#of(peer)
@@ -81,11 +88,13 @@ export class SimulatedBroadcast implements Broadcast {
         if (medium.loses(from, to)) medium.trace.add(time, from, to, 'lost', channel, bytes)
         else if (medium.rate(from, to) < Number.POSITIVE_INFINITY) {
           if (bearer === this) this.#transfer(receiver, message, hops)
-          else medium.time.at(time, () => bearer.#transfer(receiver, message, hops))
+          else medium.time.at(time, () => parent!.isLost || bearer.#transfer(receiver, message, hops))
         } else {
           const arrival = time + medium.latency(from, to)
-          receiver.#receiveAt(arrival, from, message, hops)
-          bearers.push({ bearer: receiver, time: arrival, hops: hops + 1 })
+          const branch = parent ?? { isLost: false }
+          const isLost = (): boolean => (branch.isLost ||= parent === undefined && this.#host.stopped)
+          receiver.#receiveAt(arrival, from, message, hops, isLost)
+          bearers.push({ bearer: receiver, time: arrival, hops: hops + 1, parent: branch })
         }
       }
     }
@@ -93,15 +102,15 @@ export class SimulatedBroadcast implements Broadcast {
 
   /** The arrival time depends on other traffic, so the next hops are chosen on arrival. */
   #transfer(receiver: SimulatedBroadcast, message: Message, hops: number): void {
-    this.#host.connectionTo(receiver.#host.peer)?.transfer(this.#host, this.#stream, message.bytes, () => {
+    this.#host.connectionTo(receiver.#host.peer)?.transfer(this.#host, message.bytes, () => {
       receiver.#receiveAt(this.#environment.medium.time.now, this.#host.label, message, hops)
       receiver.#spread(message, hops)
     })
   }
 
-  #receiveAt(arrival: number, from: string, { channel, bytes }: Message, hops: number): void {
+  #receiveAt(arrival: number, from: string, { channel, bytes }: Message, hops: number, isLost?: () => boolean): void {
     const { medium } = this.#environment
-    medium.time.at(arrival, () => this.#receive(from, channel, new Uint8Array(bytes), hops))
+    medium.time.at(arrival, () => isLost?.() || this.#receive(from, channel, new Uint8Array(bytes), hops))
     const kept = medium.replay()
     if (kept === undefined) return
     // A host's latest incarnation is never removed from the map.

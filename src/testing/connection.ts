@@ -92,6 +92,9 @@ class Side implements Carrier {
   }
 }
 
+/** The broadcast's stream in each multiplexer. */
+const BROADCAST: Stream = {}
+
 /** The two sides observe the opening and the closing at different times. */
 export class SimulatedConnection {
   readonly transport: ConnectionTransport
@@ -185,25 +188,26 @@ export class SimulatedConnection {
     this.#near(from).signal(event, protocol, arrive)
   }
 
-  /** Sends a message outside any channel, taking turns with the channels. Calls `arrive` after its last byte. */
-  transfer(from: Endpoint, stream: Stream, bytes: Uint8Array, arrive: () => void): void {
+  /** Sends a broadcast message, taking turns with the channels. Calls `arrive` after its last byte. */
+  transfer(from: Endpoint, bytes: Uint8Array, arrive: () => void): void {
     let missing = bytes.length
-    this.#near(from).multiplexer.send(stream, bytes, (piece) => {
+    this.#near(from).multiplexer.send(BROADCAST, bytes, (piece) => {
       this.#near(from).delivered += piece!.length
       missing -= piece!.length
       if (missing === 0) this.peerOf(from).whenRunning(arrive)
     })
   }
 
-  /** The stream's bytes that wait for bandwidth. */
-  unsent(from: Endpoint, stream: Stream): number {
-    return this.#near(from).multiplexer.unsent(stream)
+  /** The broadcast's bytes that wait for bandwidth. */
+  unsent(from: Endpoint): number {
+    return this.#near(from).multiplexer.unsent(BROADCAST)
   }
 
-  /** Closes gracefully. The other side sees the close after all data sent before it. */
+  /** Closes gracefully. The other side sees the close after the channels' data. The broadcast's queue is lost. */
   hangUp(host: Endpoint): void {
     this.#over = true
     const [near, far] = [this.#near(host), this.#far(host)]
+    near.multiplexer.discard(BROADCAST)
     near.multiplexer.flush(() =>
       near.signal('hang-up', '-', () => {
         this.#detach(far)

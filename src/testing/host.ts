@@ -86,6 +86,11 @@ export class SimulatedHost implements Host, Endpoint {
     return this.#state === 'online'
   }
 
+  /** Whether the host has stopped without a crash. */
+  get stopped(): boolean {
+    return this.#state === 'stopped'
+  }
+
   addresses(): string[] {
     return this.online ? [addressOf(this.#identity, this.#environment.medium.moves(this.label))] : []
   }

@@ -7,6 +7,7 @@ const GUARANTEES: SendOptions[] = [
   { delivery: 'at-most-once' },
   { delivery: 'at-least-once' },
   { delivery: 'exactly-once' },
+  { durable: false },
   { durable: true },
   { durable: true, delivery: 'exactly-once', id: 'own' },
   { durable: true, sign: true, encrypt: true }
@@ -42,7 +43,10 @@ describe('scheduled sends', () => {
       const data = { job: 1 }
       const receipt = await t.planner.send('worker', data, { ...guarantee, delay: 8_000, ttl: 2_000, timeout: 500 })
       data.job = 2
-      assert.equal(receipt.status, guarantee.durable ? 'stored' : 'scheduled')
+      assert.equal(
+        receipt.status,
+        guarantee.delivery === 'at-most-once' || guarantee.durable === false ? 'scheduled' : 'stored'
+      )
       await t.mesh.advance(7_900)
       assert.deepEqual(t.received, [])
       await t.mesh.advance(600)
@@ -76,7 +80,7 @@ describe('scheduled sends', () => {
     })
   }
 
-  for (const options of [{}, { durable: true }, { durable: true, to: 'all' }] as SendOptions[]) {
+  for (const options of [{ durable: false }, { durable: true }, { durable: true, to: 'all' }] as SendOptions[]) {
     it(`can be cancelled while they run: ${JSON.stringify(options)}`, async () => {
       await using t = await setUp()
       const signals: AbortSignal[] = []
@@ -140,14 +144,18 @@ describe('scheduled sends', () => {
     assert.deepEqual([t.received, await letterCodes(t.mesh.nodes[0]!)], [[1], ['ERR_ID_REUSED']])
   })
 
-  it('do not hold up a drain, and are reported if stopping loses them', async () => {
+  it('do not hold up a drain, survive it by default, and fail the stop that loses them', async () => {
     await using t = await setUp()
-    const lost = await t.planner.send('worker', 'lost', { delay: 9_000 })
-    await t.planner.send('worker', 'kept', { delay: 9_000, durable: true })
+    const lost = await t.planner.send('worker', 'lost', { delay: 9_000, durable: false })
+    await t.planner.send('worker', 'kept', { delay: 9_000 })
     await t.planner.send('worker', 'expired', { delay: 9_000, durable: true, ttl: 500 })
-    await t.planner.send('worker', 'due', { delay: 0 })
+    await t.planner.send('worker', 'due', { delay: 0, durable: false })
     const before = t.mesh.now
-    await t.mesh.nodes[0]!.stop({ timeout: 30_000 })
+    await t.planner.close()
+    await assert.rejects(t.mesh.nodes[0]!.stop({ timeout: 30_000 }), {
+      code: 'ERR_ABANDONED',
+      details: { delayedMessages: 1 }
+    })
     assert(t.mesh.now - before < 2_000)
     await assert.rejects(lost.settled, { code: 'ERR_STOPPED' })
     assert.deepEqual(
@@ -168,7 +176,7 @@ describe('scheduled sends', () => {
       ['nobody', 'ERR_NO_RESPONDERS'],
       ['worker', 'ERR_FORBIDDEN']
     ] as const) {
-      await assert.rejects((await t.planner.send(target, 1, { delay: 100 })).settled, { code })
+      await assert.rejects((await t.planner.send(target, 1, { delay: 100, durable: false })).settled, { code })
     }
     assert.deepEqual([t.received, await letterCodes(t.mesh.nodes[0]!)], [[], ['ERR_NO_RESPONDERS', 'ERR_FORBIDDEN']])
   })

@@ -28,6 +28,12 @@ export const backends: Record<string, (count: number) => Promise<Backend>> = {
   'libp2p over QUIC alone': (count) => loopback(count, { listen: [QUIC], tcp: false, quic: true })
 }
 
+/** The simulated network queues nothing unless its bandwidth is limited. */
+export const limitedBackends: typeof backends = {
+  ...backends,
+  'the simulated network with limited bandwidth': (count) => simulated(count, { bandwidth: 1_000_000 })
+}
+
 /** Hosts that offer two transports each. */
 export const crossings: typeof backends = {
   'the simulated network': (count) => simulated(count, { transports: ['tcp', 'quic'] }),

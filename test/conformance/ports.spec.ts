@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Host } from '../../src/base/ports.ts'
+import type { Host, Network } from '../../src/base/ports.ts'
 import { type ChannelEnd, listen, text } from '../testing/hosts.ts'
-import { type Backend, backends } from './backends.ts'
+import { type Backend, backends, limitedBackends } from './backends.ts'
 
 for (const [name, lay] of Object.entries(backends)) {
   describe(`the network's ports on ${name}`, () => {
@@ -155,6 +155,39 @@ for (const [name, lay] of Object.entries(backends)) {
       })
       assert.equal(await fixture.run(one!.put('/phoenix-test/key', Uint8Array.of(1, 2))), 1)
       assert.deepEqual(await fixture.run(two!.get('/phoenix-test/key')), Uint8Array.of(1, 2))
+    })
+  })
+}
+
+for (const [name, lay] of Object.entries(limitedBackends)) {
+  describe(`the broadcast on ${name}`, () => {
+    let fixture: Backend
+    beforeEach(async () => {
+      fixture = await lay(2)
+    })
+    afterEach(() => fixture.stop())
+
+    it('loses its queue when its host stops, although every publish() has resolved', async () => {
+      const [a, b] = fixture.networks as [Network, Network]
+      let heard = 0
+      b.broadcast.onMessage = () => {
+        heard++
+        return 'genuine'
+      }
+      for (const { broadcast } of [a, b]) broadcast.join('news')
+      await fixture.run(a.host.dial(b.host.peer))
+      for (let published = 1; heard === 0; published++) {
+        await fixture.run(a.broadcast.publish('news', new Uint8Array(32).fill(published)))
+        await fixture.quiet()
+      }
+      heard = 0
+      await Promise.all(
+        Array.from({ length: 200 }, (_, i) => a.broadcast.publish('news', new Uint8Array(60_000).fill(i)))
+      )
+      await fixture.run(a.host.stop())
+      await fixture.until(() => b.host.connected().length === 0)
+      await fixture.quiet()
+      assert.ok(heard < 100, `${heard} of 200 messages arrived`)
     })
   })
 }

@@ -127,8 +127,10 @@ describe('a subscription with a handler', () => {
       const slow = await handle(kit, 2, { ...options, concurrency: 3 }, () => kit.mesh.sleep(8_000))
       await send(kit, range(0, 10), publishing)
       await kit.until(() => slow.runs.length === 3)
-      await kit.mesh.nodes[2]!.stop()
-      assert.deepEqual([slow.runs.length, slow.done.length], [3, 3])
+      await kit.mesh.nodes[2]!.stop({ timeout: 40_000 })
+      // Nothing would deliver the backlog of a live subscription again.
+      const handled = kind.startsWith('live') ? 10 : 3
+      assert.deepEqual([slow.runs.length, slow.done.length], [handled, handled])
 
       for (const [i, end] of [
         [3, 'unsubscribe'],
