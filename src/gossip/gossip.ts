@@ -46,6 +46,8 @@ export class GossipDriver implements LinkHandler {
   readonly lanes = ['bulk'] as const
   readonly counted = COUNTED
   readonly maps: Maps
+  /** When the hand-over of a stopping node last advanced on a slow connection, in monotonic ms. */
+  movedAt = Number.NEGATIVE_INFINITY
   readonly #c: GossipComponents
   readonly #broadcast: Broadcast
   readonly #machine: GossipMachine
@@ -130,18 +132,24 @@ export class GossipDriver implements LinkHandler {
 
   /**
    * Hands the unexpired rumours to the connected peers, including those that other nodes have spread. Resolves once
-   * nothing would be abandoned, and those peers have confirmed them or had `HAND_OVER_MS` to do so. Never rejects.
+   * nothing would be abandoned, and those peers have confirmed them or made no progress for `HAND_OVER_MS`. Never rejects.
    */
   async drained(): Promise<void> {
     await this.flushed().catch(() => {})
-    const { clock } = this.#c
-    const patience = clock.monotonic() + HAND_OVER_MS
+    const { clock, broadcast, links } = this.#c
+    const began = clock.monotonic()
+    let backlog = 0
     while (!this.#stopped) {
       const now = clock.monotonic()
       const isOwed = this.abandoned > 0
-      const heirs = this.#peers().slice(0, isOwed && now >= patience ? undefined : MAX_HEIRS)
+      const isLate = now >= Math.max(began, this.movedAt) + HAND_OVER_MS
+      const heirs = this.#peers().slice(0, isOwed && isLate ? undefined : MAX_HEIRS)
       const peers = heirs.filter((peer) => this.#machine.awaitsHandOver(peer, now))
-      if (!isOwed && (peers.length === 0 || now >= patience)) return
+      if (!isOwed && (peers.length === 0 || isLate)) return
+      const before = backlog
+      backlog = peers.reduce((sum, peer) => sum + (broadcast.backlog?.(peer) ?? 0), 0)
+      this.movedAt =
+        backlog < before ? now : Math.max(this.movedAt, ...peers.map((peer) => links.movedAt(peer, GOSSIP)))
       this.#handOver(peers, now)
       await sleep(clock, HAND_OVER_POLL_MS)
     }

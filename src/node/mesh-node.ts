@@ -330,7 +330,7 @@ export class MeshNode implements Node {
       const forDraining = Math.max(timeout / 2, timeout - LEAVE_RESERVE_MS)
       // A transfer gets as long as a running handler would.
       const latest = given === undefined ? clock.monotonic() + DRAIN_TIMEOUT_MS - timeout : Number.NEGATIVE_INFINITY
-      const movedAt = (): number => Math.min(latest, this.#lifecycle.movedAt)
+      const movedAt = (): number => Math.min(latest, Math.max(this.#lifecycle.movedAt, this.#services.gossip.movedAt))
       await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining, movedAt, signal }).catch(() => {})
     }
     // A start in progress must also notice the stop and release its resources.

@@ -72,7 +72,8 @@ describe('stopping a node', () => {
     ])
     await until('both to be in work', () => entered === 2)
     // Stop the nodes in turn, so that each has unfinished work from the other.
-    await client.stop({ drain: true, timeout: 500 })
+    const abandoned = { code: 'ERR_ABANDONED', details: { messages: 1 } }
+    await assert.rejects(client.stop({ drain: true, timeout: 500 }), abandoned)
     await server.stop({ drain: true, timeout: 500 })
     const codes = await ends
     assert.ok(!codes.includes('resolved'), codes.join())

@@ -71,7 +71,7 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     await using mesh = await createMesh({ nodes: 2 })
     const subscription = await open(mesh, 0, { ...LOG, maxQueue: { messages: 20 } })
     await publish(mesh, 1, numbers(50))
-    await mesh.nodes[1]!.stop()
+    await assert.rejects(mesh.nodes[1]!.stop(), { code: 'ERR_ABANDONED', details: { publications: 40 } })
     const seen = readAll(subscription)
     await mesh.advance(15_000)
     assert.deepEqual(seen, { data: numbers(10), gaps: ['publisher-gone'] })
@@ -162,7 +162,7 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     await (await open(mesh, 0, QUEUE)).close()
     await mesh.advance(1_000)
     await publish(mesh, 2, [0, 1])
-    await mesh.nodes[2]!.stop()
+    await assert.rejects(mesh.nodes[2]!.stop(), { code: 'ERR_ABANDONED', details: { publications: 2 } })
     const seen = [...(await read(mesh, 0, QUEUE)), ...(await read(mesh, 1, QUEUE))]
     await mesh.advance(3_000)
     assert.deepEqual(
