@@ -2,6 +2,7 @@
 
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { PartitionProbes } from './failures/partition-probes.ts'
 import { isOwnAddress } from './join/bootstrap-list.ts'
 import { watch } from './liveness.ts'
 import type { MemberEntry } from './view/member-entry.ts'
@@ -41,7 +42,8 @@ interface Attempt {
 }
 
 /**
- * At most one dial per target and `maxDials` in total are in flight, apart from an isolated node's bootstrap dials.
+ * At most one dial per target and `maxDials` in total are in flight, apart from an isolated node's bootstrap dials
+ * and `PartitionProbes`.
  * Every delay is jittered, so nodes that start together do not dial together. While the event loop lags, dials run one
  * at a time, because handshakes that compete for a CPU time out and waste their work.
  */
@@ -53,6 +55,7 @@ export class DialScheduler {
   readonly #reached = new BoundedMap<string, string>(MAX_REMEMBERED)
   /** Previously connected peers, most recent last. */
   readonly #remembered = new BoundedSet<string>(MAX_REMEMBERED)
+  readonly #partitionProbes: PartitionProbes
   #inFlight = 0
   /** The current limit on concurrent dials. */
   #dials = 1
@@ -74,6 +77,7 @@ export class DialScheduler {
   constructor(view: MembershipView, join: { readonly isJoined: boolean }) {
     this.#join = join
     this.#view = view
+    this.#partitionProbes = new PartitionProbes(view)
   }
 
   /** True until the first bootstrap attempt is over. */
@@ -93,6 +97,7 @@ export class DialScheduler {
     }
     this.#tickRejoin()
     this.#probeRandomMember()
+    for (const peer of this.#partitionProbes.due(this.#remembered)) this.#dial(peer, this.#attempt(peer, 0), Infinity)
     this.#dialWanted()
     for (const [target, attempt] of this.#attempts) {
       if (!attempt.inFlight && view.steady - attempt.at > 2 * view.options.maxDialBackoff) this.#attempts.delete(target)
@@ -126,7 +131,7 @@ export class DialScheduler {
     for (let i = 0; i < count && open.length > 0; i++) {
       const [address] = open.splice(Math.floor(view.random() * open.length), 1)
       const attempt = this.#attempt(address!, 0)
-      this.#dial(address!, attempt, maxDials + extra)
+      this.#dial(address!, attempt, maxDials + extra + this.#partitionProbes.inFlight.size)
       if (attempt.inFlight) begun.add(address!)
     }
     this.#first ??= begun
@@ -134,6 +139,7 @@ export class DialScheduler {
 
   dialled(target: string, reached: string | undefined): void {
     this.#first?.delete(target)
+    this.#partitionProbes.dialled(target, reached !== undefined)
     const attempt = this.#attempts.get(target)
     if (attempt === undefined || !attempt.inFlight) return
     attempt.inFlight = false
