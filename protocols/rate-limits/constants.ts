@@ -14,14 +14,16 @@ export const MAX_KEY_BYTES = 768
 export const MAX_NEEDS = 64
 /** Maximum token count in a frame or a definition. */
 export const MAX_TOKENS = 2 ** 40
-/** Bytes of a frame: an id, a key and the needs, with room to spare. */
-export const MAX_FRAME_BYTES = 4_096
+/** How many graceful departures a node remembers and passes on. */
+export const MAX_DEPARTED = 256
+/** A sender stops adding buckets, asks and grants to a frame once they may take this many bytes. */
+export const PAGE_BYTES = 32_768
+/** Bytes of a frame: a page, its last item and the other fields, with room to spare. */
+export const MAX_FRAME_BYTES = 49_152
 
-/** Validity of a pledge or lease in ms, counted from the request. Allows four attempts. */
+/** The least validity of granted tokens in ms, counted from when the owner took them. */
 export const TERM = 2_000
-/** How long a pledge binds its sender, in ms. Exceeds `TERM` to tolerate 10 % clock drift. */
-export const PROMISE = 2_200
-/** Interval between pledge requests and between retries, in ms. */
+/** Interval between probes of a peer that does not answer, in ms. */
 export const RETRY = 500
 /**
  * The largest fraction of a limit that nodes which joined after a failure leave unused for the failed nodes. Without
@@ -31,12 +33,10 @@ export const MAX_RESERVED = 0.5
 
 /** Frame kinds. None consumes credit. */
 export const Kind = {
-  /** The owner requests a node's share of the limit. */
-  call: 0x10,
-  /** Lends the share to the owner for one term. */
-  pledge: 0x11,
-  /** Asks the owner for tokens. */
-  ask: 0x12,
-  /** Grants tokens, which must be spent before their lease ends. */
-  grant: 0x13
+  /** From a sharer to the owner: its buckets, asks and acknowledgements. */
+  report: 0x10,
+  /** From the owner to a sharer: changed buckets, grants and acknowledgements. */
+  update: 0x11,
+  /** The owner has no session with the sharer. */
+  reset: 0x12
 } as const

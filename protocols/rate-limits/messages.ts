@@ -1,54 +1,80 @@
 /** Messages of shared rate limits. */
 
 import * as f from '../envelope/control/fields.ts'
-import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
+import { MAX_DEPARTED, MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
 
+const id = f.name(MAX_ID_BYTES)
 const key = f.text(MAX_KEY_BYTES)
 const tokens = f.integer(0, MAX_TOKENS)
+/** The tokens that a bucket lacks to be full. */
+const used = f.number(0)
 
-const HEADER = {
-  id: f.name(MAX_ID_BYTES),
-  /** The requester's monotonic time, in integer ms. The answer echoes it unchanged. */
-  stamp: f.count
+/** Asks for tokens. It replaces the sender's unanswered ask for the same key. */
+const ASK = f.struct({
+  key,
+  /** The grant echoes it. */
+  number: f.count,
+  /** Tokens per waiting request, oldest first. An empty list cancels the previous ask and gets no answer. */
+  needs: f.list(f.integer(1, MAX_TOKENS), MAX_NEEDS),
+  /** Tokens to prefetch. Granted only if no other node is waiting. */
+  ahead: tokens,
+  /** True to wait until the first need can be met, false for an immediate answer. */
+  patient: f.flag
+})
+
+const GRANT = f.struct({
+  key,
+  number: f.count,
+  tokens: f.count,
+  /** When the tokens expire, on the receiver's clock. */
+  until: f.number(-Number.MAX_VALUE),
+  /** Whole tokens that are left. Nil if the limit has no room for another key. */
+  remaining: f.orNil(f.count)
+})
+
+const BUCKET = f.tuple(key, used)
+
+/** The fields that both directions of a session have. */
+const SESSION = {
+  id,
+  session: f.integer(1),
+  /** Numbers the sender's frames from 1. It is 0 in a frame that only acknowledges. */
+  seq: f.count,
+  /** The last `seq` that the sender has applied. */
+  ack: f.count,
+  /** In the first frame: the marks of participants that have left gracefully. */
+  departed: f.list(f.count, MAX_DEPARTED),
+  buckets: f.list(BUCKET),
+  /** Ends a copy of the sender's whole table, and gives the bucket of all other keys. */
+  rest: f.orNil(used)
 }
 
 export const FRAMES = {
-  /** The owner requests the receiver's share of a limit. */
-  call: f.struct(HEADER),
-  /** Lends a share exclusively to the owner until one term after `stamp`. */
-  pledge: f.struct({
-    ...HEADER,
-    /** The participants that the sender counts, including itself. Its share is `1 / sharers`. */
-    sharers: f.integer(1),
-    /** True if the share was never used and so includes its initial tokens. */
-    fresh: f.flag
+  report: f.struct({
+    ...SESSION,
+    /** The sender's monotonic time in ms. */
+    clock: f.number(-Number.MAX_VALUE),
+    /** Whether the sender has a share. */
+    settled: f.flag,
+    /** Whether the sender's table holds the history of the limit. */
+    informed: f.flag,
+    asks: f.list(ASK)
   }),
-  /** Asks for tokens. A new request replaces an unanswered one for the same key. */
-  ask: f.struct({
-    ...HEADER,
-    key,
-    /** Tokens per waiting request, oldest first. An empty list cancels the previous ask and gets no answer. */
-    needs: f.list(f.integer(1, MAX_TOKENS), MAX_NEEDS),
-    /** Tokens to prefetch. Granted only if no other request is waiting. */
-    ahead: tokens,
-    /** True to wait until the first need can be met, false for an immediate answer. */
-    patient: f.flag
+  update: f.struct({
+    ...SESSION,
+    /** The largest request that the owner can grant. */
+    reach: f.integer(1),
+    grants: f.list(GRANT)
   }),
-  /** Tokens that expire one term after `stamp`. */
-  grant: f.struct({
-    ...HEADER,
-    key,
-    tokens,
-    /** Whole tokens that the owner has left. */
-    remaining: tokens
-  })
+  reset: f.struct({ id })
 }
 
 export type RateMessage = f.Tagged<'kind', typeof FRAMES>
-export type Call = Extract<RateMessage, { kind: 'call' }>
-export type Pledge = Extract<RateMessage, { kind: 'pledge' }>
-export type Ask = Extract<RateMessage, { kind: 'ask' }>
-export type Grant = Extract<RateMessage, { kind: 'grant' }>
+export type Report = Extract<RateMessage, { kind: 'report' }>
+export type Update = Extract<RateMessage, { kind: 'update' }>
+export type Ask = f.Infer<typeof ASK>
+export type Grant = f.Infer<typeof GRANT>
+export type Bucket = f.Infer<typeof BUCKET>
 
 const QUOTA = { capacity: f.integer(1, MAX_TOKENS), refillRate: f.number(Number.MIN_VALUE), burst: tokens }
 
@@ -57,14 +83,12 @@ export type Quota = f.Shape<typeof QUOTA>
 
 export const ENTRY = f.map({
   ...QUOTA,
-  /** Changes each time the node joins the limit. */
+  /** Changes each time the node creates the limit. */
   life: f.count,
-  /** Fingerprint of the participants at the node's first pledge. */
-  among: f.optional(f.count),
+  /** Since when the node has taken part without losing the mesh, in ms since the Unix epoch. */
+  since: f.count,
   /** The fraction of the limit that the node keeps unused for failed participants. */
-  reserved: f.optional(f.number(0, MAX_RESERVED)),
-  /** The largest request that the node can grant as the owner, if that is less than its declared quota allows. */
-  reach: f.optional(f.integer(1))
+  reserved: f.optional(f.number(0, MAX_RESERVED))
 })
 
 /** The membership entry for a shared limit, with the quota that the node declares. */

@@ -7,20 +7,21 @@ import type { RateEntry, RateMessage } from '../../protocols/rate-limits/message
 import type { Clock } from '../base/ports.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
-import type { FirstJoin, Membership } from '../membership/types.ts'
+import type { Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
+import type { Store } from '../storage/types.ts'
 import { isSameQuota } from './core/quotas.ts'
 import { RateLimiter } from './rate-limiter.ts'
+import { StoredBuckets } from './stored-buckets.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimitDriverComponents {
   clock: Clock
   links: Links
   membership: Membership
-  firstJoin: FirstJoin
+  store: () => Store
+  first?: boolean
   authority: Pick<Authorizer, 'policy' | 'checkHost' | 'refusalOfHost' | 'refusalOfOwn' | 'onChange'>
-  /** The node has no bootstrap peers, so an empty view means that it is alone. */
-  first: boolean
   emit: (event: RateLimitEvent) => void
 }
 
@@ -35,12 +36,12 @@ export class RateLimitDriver implements LinkHandler {
   readonly lanes = ['control'] as const
   readonly #components: RateLimitDriverComponents
   readonly #limits = new Map<string, RateLimiter>()
-  /** Inbound links by peer, reused for replies. */
-  readonly #inbound = new Map<string, Link>()
+  readonly #stored: StoredBuckets
   readonly #leave: () => void
 
   constructor(components: RateLimitDriverComponents) {
     this.#components = components
+    this.#stored = new StoredBuckets(components.store, components.clock)
     components.links.register(this)
     this.#leave = components.membership.subscribe((event) => this.#onMembership(event))
     components.authority.onChange((cause) => {
@@ -59,13 +60,11 @@ export class RateLimitDriver implements LinkHandler {
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${MAX_LIMITS} rate limits.`)
     const refusal = distributed ? this.#components.authority.refusalOfOwn('limit', id) : undefined
     if (refusal !== undefined) throw refusal
-    const limit = this.#limit(definition)
+    const { clock, membership, emit } = this.#components
+    const send = (to: string, message: RateMessage): void => this.#send(to, message)
+    const limit = new RateLimiter({ clock, membership, emit, send, stored: this.#stored }, definition)
     this.#limits.set(id, limit)
-    if (distributed) {
-      const { first, membership } = this.#components
-      this.#sync(limit, this.#entries(id))
-      limit.join(first && [...membership.members()].length === 0)
-    }
+    limit.start(() => this.#sync(limit, this.#entries(id)))
     return asRateLimit(limit)
   }
 
@@ -90,32 +89,31 @@ export class RateLimitDriver implements LinkHandler {
     if (limit === undefined) return false
     this.#limits.delete(id)
     limit.close(unknownLimit(id))
-    if (limit.definition.distributed) this.#components.membership.delete(ENTRY_PREFIX + id)
+    this.#stored.delete(id)
     return true
+  }
+
+  has(id: string): boolean {
+    return this.#limits.has(id)
+  }
+
+  /** The used buckets that a stop would lose now. */
+  get unsaved(): number {
+    return this.#limits.values().reduce((sum, { unsaved }) => sum + unsaved, 0)
+  }
+
+  /** Hands the buckets to the other participants, and stores them. The limits are closed afterwards. Never rejects. */
+  async drained(): Promise<void> {
+    await Promise.all(this.#limits.values().map((limit) => limit.drain(stopped())))
   }
 
   stop(): void {
     this.#leave()
-    for (const limit of this.#limits.values()) limit.close(new MeshError('ERR_STOPPED', 'the node is stopped'))
+    for (const limit of this.#limits.values()) {
+      limit.close(stopped())
+      void limit.save()
+    }
     this.#limits.clear()
-  }
-
-  #limit(definition: Omit<RateLimit, 'ready'>): RateLimiter {
-    const { clock, membership, firstJoin, emit } = this.#components
-    return new RateLimiter(
-      {
-        self: membership.self.peer,
-        clock,
-        emit,
-        send: (to, message) => this.#send(to, message),
-        announce: (id, entry) => {
-          const version = membership.set(ENTRY_PREFIX + id, entry)
-          const announced = (): Promise<void> => membership.announced(version)
-          return firstJoin()?.then(announced) ?? announced()
-        }
-      },
-      definition
-    )
   }
 
   #onMembership(event: MembershipEvent): void {
@@ -123,19 +121,22 @@ export class RateLimitDriver implements LinkHandler {
       const { key, value } = event.entry
       if (!key.startsWith(ENTRY_PREFIX)) return
       const limit = this.#limits.get(key.slice(ENTRY_PREFIX.length))
-      if (!limit?.definition.distributed) return
+      if (!limit?.isShared) return
       const { peer } = event.member.record
       this.#sync(limit, new Map([[peer, this.#admits(peer, limit.definition.id) ? readRateEntry(value) : undefined]]))
     } else if (event.kind === 'member-down') {
       const { peer } = event.member.record
-      for (const limit of this.#limits.values())
-        if (limit.definition.distributed) limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
+      for (const limit of this.#limits.values()) {
+        if (!limit.isShared) continue
+        limit.checkJoined()
+        limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
+      }
     }
   }
 
   /** Applies a change of the access rules or roles to the participants. */
   #review(): void {
-    for (const [id, limit] of this.#limits) if (limit.definition.distributed) this.#sync(limit, this.#entries(id))
+    for (const [id, limit] of this.#limits) if (limit.isShared) this.#sync(limit, this.#entries(id))
   }
 
   #admits(peer: string, id: string): boolean {
@@ -165,30 +166,34 @@ export class RateLimitDriver implements LinkHandler {
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     const message = decodeRateMessage(kind, body)
-    if (link.direction === 'inbound') this.#inbound.set(link.peer, link)
     const limit = this.#limits.get(message.id)
-    if (!limit?.definition.distributed) return
+    if (!limit?.isShared) return
     if (this.#admits(link.peer, message.id)) limit.handle({ kind: 'message', from: link.peer, message })
     else this.#components.authority.refusalOfHost('limit', link.peer, message.id)
   }
 
-  closed(link: Link): void {
-    if (this.#inbound.get(link.peer) === link) this.#inbound.delete(link.peer)
-  }
-
+  /** Always on this node's own link, because a session's frames must stay in order. */
   #send(to: string, message: RateMessage): void {
     try {
-      const link = this.#inbound.get(to) ?? this.#components.links.to(to, RATE_LIMITS, 'control')
-      link.send(Kind[message.kind], encodeRateMessage(message), false)
+      this.#components.links.to(to, RATE_LIMITS, 'control').sendInOrder(Kind[message.kind], encodeRateMessage(message))
     } catch (error) {
-      // Messages that matter are repeated.
+      // The session's next frame reveals the loss.
       if (!(error instanceof MeshError)) throw error
     }
   }
 }
 
-function asRateLimit({ definition, ready }: RateLimiter): RateLimit {
-  return { ...definition, ready }
+function asRateLimit(limit: RateLimiter): RateLimit {
+  return {
+    ...limit.definition,
+    get ready() {
+      return limit.ready
+    }
+  }
+}
+
+function stopped(): MeshError {
+  return new MeshError('ERR_STOPPED', 'The node is stopped.')
 }
 
 function differs(id: string): MeshError {

@@ -1,129 +1,201 @@
-/** Drives one rate limit: connects its state machine to timers and `acquire()` promises. */
+/** Drives one rate limit: connects its state machine to timers, the store and `acquire()` promises. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { PROMISE } from '../../protocols/rate-limits/constants.ts'
+import { ENTRY_PREFIX } from '../../protocols/rate-limits/constants.ts'
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
-import { aborted } from '../base/deadline.ts'
-import type { Clock, Timer } from '../base/ports.ts'
+import { aborted, withDeadline } from '../base/deadline.ts'
+import { type Clock, MAX_TIMER_MS, type Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
+import type { Membership } from '../membership/types.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
+import type { StoredBuckets } from './stored-buckets.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimiterComponents {
-  self: string
   clock: Clock
+  membership: Membership
+  stored: StoredBuckets
   send: (to: string, message: RateMessage) => void
-  /** Announces this node's participation. Resolves once the node has joined and all live members have it. */
-  announce: (id: string, entry: RateEntry) => Promise<void>
   emit: (event: RateLimitEvent) => void
 }
 
 interface Waiting {
   key: string
+  options: AcquireOptions
   resolve: (acquired: Acquired) => void
   reject: (error: unknown) => void
   timer: Timer | undefined
-  signal: AbortSignal | undefined
   abort: (() => void) | undefined
 }
 
 type Definition = Omit<RateLimit, 'ready'>
 
-/** Limit on both keys and waiting requests. */
-const MAX_ENTRIES = 10_000
-/** How long a failed node keeps its share. Most partitions heal sooner. */
-const FORGET_AFTER_MS = 600_000
+const BOUNDS = {
+  keys: 5_000_000,
+  waiting: 1_000_000,
+  waitingPerKey: 10_000,
+  /** Most partitions heal sooner. */
+  forgetAfter: 600_000
+} as const
+/** The default timeout of a call without `wait`. It outlasts the detection of a silent owner. */
+const ANSWER_TIMEOUT_MS = 30_000
+/** How long the last participant that stops looks for a successor whose entry is still on its way. */
+const SUCCESSOR_MS = 1_000
 
 export class RateLimiter {
   readonly definition: Definition
-  readonly ready: Promise<void>
   readonly #components: RateLimiterComponents
   readonly #machine: LeaseBucket
-  #entry: RateEntry
   readonly #waiting = new Map<number, Waiting>()
-  readonly #ready = Promise.withResolvers<void>()
-  /** Non-waiting requests deferred until `ready`, which would otherwise be refused wrongly. Undefined afterwards. */
-  #early: (() => void)[] | undefined
-  #ticket = 0
   readonly #wakeup: Wakeup
-  #settling: Timer | undefined
-  #closed = false
+  readonly #closing = new AbortController()
+  #entry: RateEntry
+  #ticket = 0
+  /** Undefined until it is asked for, and after it has become outdated. */
+  #ready: PromiseWithResolvers<void> | undefined
+  /** The reason for which new calls are rejected. */
+  #refusal: Error | undefined
+  /** The condition that `drain` waits for. */
+  #awaited: { isMet: () => boolean; resolve: () => void } | undefined
+  #isRestored = false
+  /** Whether the node has been in the mesh since it last began to settle. */
+  #hasJoined = false
+  #saving: Promise<void> | undefined
+  #hasSaveFailed = false
 
   constructor(components: RateLimiterComponents, definition: Definition) {
     this.#components = components
     this.definition = definition
-    this.ready = this.#ready.promise
-    // Awaiting `ready` is optional.
-    this.ready.catch(() => {})
-    const { id, capacity, refillRate, burst, distributed: shared } = definition
-    const { self, clock } = components
-    const bounds = { keys: MAX_ENTRIES, waiting: MAX_ENTRIES, forgetAfter: FORGET_AFTER_MS }
+    const { id, capacity, refillRate, burst } = definition
+    const { membership, clock } = components
     // The creation time distinguishes this run from earlier ones without stored state.
     const life = Math.floor(clock.now())
     const declared = { capacity, refillRate, burst }
-    this.#entry = { ...declared, life }
-    this.#machine = new LeaseBucket({ self, life, id, definition: declared, shared, ...bounds }, clock.monotonic())
-    this.#wakeup = new Wakeup(
-      clock,
-      () => this.#machine.wakeAt,
-      () => this.handle({ kind: 'tick' })
-    )
-    if (shared) this.#early = []
-    else this.#ready.resolve()
-  }
-
-  /** Joins a distributed limit. `alone` means that the mesh has no other node. */
-  join(alone: boolean): void {
-    const announced = this.#announce()
-    if (alone) {
-      // Avoid an unhandled rejection if the node stops first.
-      announced.catch(() => {})
-      this.#settle()
-      return
+    this.#entry = { ...declared, life, since: life }
+    const options = { self: membership.self.peer, life, id, definition: declared, ...BOUNDS }
+    this.#machine = new LeaseBucket(options, clock.monotonic())
+    const wakeAt = (): number => {
+      const at = this.#machine.wakeAt
+      return at === Number.POSITIVE_INFINITY ? at : Math.min(at, clock.monotonic() + MAX_TIMER_MS / 2)
     }
-    const { clock } = this.#components
-    announced.then(
-      () => {
-        // Wait out the pledges of this node's previous run, and those made before peers knew of it.
-        if (!this.#closed) this.#settling = clock.after(PROMISE, () => this.#settle())
-      },
-      () => {}
-    )
+    this.#wakeup = new Wakeup(clock, wakeAt, () => this.handle({ kind: 'tick' }))
   }
 
-  #settle(): void {
-    this.handle({ kind: 'settle' })
-    const early = this.#early ?? []
-    this.#early = undefined
-    for (const ask of early) ask()
-    this.#ready.resolve()
+  /** Whether the limit takes part in the protocol. */
+  get isShared(): boolean {
+    return this.definition.distributed && this.#isRestored && !this.#closing.signal.aborted
   }
 
-  #announce(changes?: Partial<RateEntry>): Promise<void> {
+  /** After it has rejected with `ERR_NOT_JOINED`, the next read waits anew. */
+  get ready(): Promise<void> {
+    if (this.#ready !== undefined) return this.#ready.promise
+    const ready = Promise.withResolvers<void>()
+    // Awaiting it is optional.
+    ready.promise.catch(() => {})
+    this.#ready = ready
+    if (this.#refusal !== undefined) ready.reject(this.#refusal)
+    else if (this.#machine.isReady) ready.resolve()
+    else {
+      this.#whenJoined()?.catch((error: Error) => {
+        ready.reject(error)
+        if (this.#ready === ready) this.#ready = undefined
+      })
+    }
+    return ready.promise
+  }
+
+  /** The used buckets that a stop would lose now, although the disk or another participant could have them. */
+  get unsaved(): number {
+    const { isAlone, isHandedOver, table } = this.#machine
+    const isKept = this.#components.stored.isDurable
+      ? !this.#hasSaveFailed || (!isAlone && isHandedOver)
+      : isAlone || isHandedOver
+    return isKept ? 0 : table.size
+  }
+
+  /** Restores the stored buckets. A distributed limit then calls `share`, which passes it the other participants. */
+  start(share: () => void): void {
+    const begin = (): void => {
+      if (this.#closing.signal.aborted) return
+      this.#isRestored = true
+      if (!this.definition.distributed) this.handle({ kind: 'settle' })
+      else {
+        share()
+        void this.#settle()
+      }
+    }
+    if (!this.#components.stored.has(this.definition.id)) begin()
+    else this.#restore().then(begin, (error: Error) => this.close(error))
+  }
+
+  async #restore(): Promise<void> {
+    for await (const page of this.#components.stored.read(this.definition.id)) this.handle({ kind: 'restore', ...page })
+  }
+
+  /** Once every live member has this node's entry, the node also has the entries of all earlier participants. */
+  async #settle(): Promise<void> {
+    const { membership } = this.#components
+    const { signal } = this.#closing
+    try {
+      this.#announce()
+      await membership.whenJoined({ timeout: Number.POSITIVE_INFINITY, signal })
+      this.#hasJoined = true
+      const { since } = this.#entry
+      this.checkJoined()
+      await membership.announced(this.#announce(), { signal })
+      if (since === this.#entry.since) this.handle({ kind: 'settle' })
+    } catch {
+      // The limit was removed, or the node has stopped.
+    }
+  }
+
+  /** Stops granting if the node has lost the mesh. Calls without a timeout of their own fail unless it returns soon. */
+  checkJoined(): void {
+    const { membership, clock } = this.#components
+    if (!this.#hasJoined || membership.isJoined) return
+    this.#hasJoined = false
+    const since = Math.max(this.#entry.since + 1, Math.floor(clock.now()))
+    this.#entry = { ...this.#entry, since }
+    this.handle({ kind: 'unsettle', since })
+    // A pending `ready` keeps waiting, and the next read gets a new promise in any case.
+    const outdated = this.#ready
+    this.#ready = undefined
+    if (outdated !== undefined) this.ready.then(outdated.resolve, outdated.reject)
+    const tickets = [...this.#waiting].filter(([, { options }]) => options.timeout === undefined)
+    this.#whenJoined()?.catch((error: Error) => {
+      for (const [ticket] of tickets) this.#giveUp(ticket, error)
+    })
+    void this.#settle()
+  }
+
+  #whenJoined(timeout?: number): Promise<void> | undefined {
+    return this.definition.distributed ? this.#components.membership.whenJoined({ timeout }) : undefined
+  }
+
+  /** Returns the version of the entry. */
+  #announce(changes?: Partial<RateEntry>): number {
+    this.#closing.signal.throwIfAborted()
     const fields = Object.entries({ ...this.#entry, ...changes }).filter(([, value]) => value !== undefined)
     this.#entry = Object.fromEntries(fields) as unknown as RateEntry
-    return this.#components.announce(this.definition.id, this.#entry)
+    return this.#components.membership.set(ENTRY_PREFIX + this.definition.id, this.#entry)
   }
 
-  acquire(tokens: number, { key = '', wait = false, signal, timeout }: AcquireOptions): Promise<Acquired> {
+  acquire(tokens: number, options: AcquireOptions): Promise<Acquired> {
+    const { key = '', wait = false, signal, timeout = wait ? Number.POSITIVE_INFINITY : ANSWER_TIMEOUT_MS } = options
+    if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
+    if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = Promise.withResolvers<Acquired>()
-    if (signal?.aborted) {
-      reject(aborted(signal))
-      return promise
-    }
     const ticket = ++this.#ticket
-    const waiting: Waiting = { key, resolve, reject, timer: undefined, signal, abort: undefined }
+    const waiting: Waiting = { key, options, resolve, reject, timer: undefined, abort: undefined }
+    this.checkJoined()
     this.#waiting.set(ticket, waiting)
-    if (this.#early === undefined || wait) this.handle({ kind: 'acquire', ticket, key, tokens, wait })
-    else this.#askLater(ticket, () => this.handle({ kind: 'acquire', ticket, key, tokens, wait }))
+    this.handle({ kind: 'acquire', ticket, key, tokens, wait })
     if (!this.#waiting.has(ticket)) return promise
-    if (timeout !== undefined && timeout < Number.POSITIVE_INFINITY) {
-      const late = (): void =>
-        this.#giveUp(
-          ticket,
-          new MeshError('ERR_TIMEOUT', `Timed out after ${timeout} ms waiting for rate-limit tokens.`)
-        )
+    this.#whenJoined(options.timeout)?.catch((error: Error) => this.#giveUp(ticket, error))
+    if (timeout < Number.POSITIVE_INFINITY) {
+      const text = `Timed out after ${timeout} ms waiting for rate-limit tokens.`
+      const late = (): void => this.#giveUp(ticket, new MeshError('ERR_TIMEOUT', text))
       waiting.timer = this.#components.clock.after(timeout, late)
     }
     if (signal !== undefined) {
@@ -133,16 +205,13 @@ export class RateLimiter {
     return promise
   }
 
-  #askLater(ticket: number, ask: () => void): void {
-    if (this.#early!.length >= MAX_ENTRIES) this.#apply({ kind: 'full', ticket })
-    else this.#early!.push(() => this.#waiting.has(ticket) && ask())
-  }
-
   handle(input: LeaseInput): void {
-    if (this.#closed) return
+    if (this.#closing.signal.aborted) return
     const effects: LeaseEffect[] = []
     this.#machine.handle(input, this.#components.clock.monotonic(), effects)
     for (const effect of effects) this.#apply(effect)
+    if (this.#machine.isReady) this.#ready?.resolve()
+    if (this.#awaited?.isMet()) this.#awaited.resolve()
     this.#wakeup.arm()
   }
 
@@ -156,18 +225,10 @@ export class RateLimiter {
         this.#take(effect.ticket)?.resolve({ granted: effect.granted, remaining: effect.remaining })
         break
       case 'full':
-        this.#take(effect.ticket)?.reject(
-          new MeshError(
-            'ERR_QUEUE_FULL',
-            `Rate limit "${id}" has too many waiting requests or active keys. Wait for earlier calls, or use fewer keys.`
-          )
-        )
-        break
-      case 'pledged':
-        this.#announce({ among: effect.among }).catch(() => {})
+        this.#take(effect.ticket)?.reject(new MeshError('ERR_QUEUE_FULL', `Rate limit "${id}" ${FULL[effect.of]}`))
         break
       case 'announce':
-        this.#announce({ reserved: effect.reserved, reach: effect.reach }).catch(() => {})
+        this.#announce({ reserved: effect.reserved })
         break
       case 'quota':
         this.#components.emit({ kind: 'rate-limit-changed', id, ...effect.quota })
@@ -187,7 +248,7 @@ export class RateLimiter {
     }
   }
 
-  #giveUp(ticket: number, error: MeshError): void {
+  #giveUp(ticket: number, error: Error): void {
     const waiting = this.#take(ticket)
     if (waiting === undefined) return
     waiting.reject(error)
@@ -199,19 +260,60 @@ export class RateLimiter {
     if (waiting === undefined) return undefined
     this.#waiting.delete(ticket)
     waiting.timer?.cancel()
-    if (waiting.abort !== undefined) waiting.signal?.removeEventListener('abort', waiting.abort)
+    if (waiting.abort !== undefined) waiting.options.signal?.removeEventListener('abort', waiting.abort)
     return waiting
   }
 
-  /** Rejects all waiting requests with `error`. */
-  close(error: MeshError): void {
-    this.#closed = true
-    this.#wakeup.stop()
-    this.#settling?.cancel()
+  /** Answers the calls that do not wait, hands the buckets over, closes the limit and stores it. Never rejects. */
+  async drain(stopped: MeshError): Promise<void> {
+    const { membership, clock } = this.#components
+    this.#refusal ??= stopped
+    for (const [ticket, { options }] of this.#waiting) if (options.wait) this.#giveUp(ticket, stopped)
+    await this.#until(() => this.#waiting.size === 0)
+    if (this.isShared && this.#machine.isAlone && this.#machine.table.size > 0)
+      await withDeadline(membership.announced(this.#announce()), clock, { timeout: SUCCESSOR_MS }).catch(() => {})
+    this.handle({ kind: 'leave' })
+    await this.#until(() => this.#machine.isHandedOver)
+    this.close(stopped)
+    await this.save()
+  }
+
+  #until(isMet: () => boolean): Promise<void> | undefined {
+    if (isMet() || this.#closing.signal.aborted) return undefined
+    return new Promise((resolve) => (this.#awaited = { isMet, resolve }))
+  }
+
+  /** Stores the buckets of a closed limit, once. Never rejects. */
+  save(): Promise<void> | undefined {
+    if (!this.#isRestored) return undefined
+    this.#saving ??= this.#components.stored.write(this.definition.id, this.#machine.table).catch(() => {
+      this.#hasSaveFailed = true
+    })
+    return this.#saving
+  }
+
+  /** Leaves the limit, and rejects all present and later calls with `error`. */
+  close(error: Error): void {
+    if (this.#closing.signal.aborted) return
+    const { isShared } = this
+    this.#refusal = error
     for (const ticket of [...this.#waiting.keys()]) this.#take(ticket)?.reject(error)
-    this.#ready.reject(error)
+    this.#ready?.reject(error)
+    // The stored buckets are those of this moment.
+    this.#machine.handle({ kind: 'leave' }, this.#components.clock.monotonic(), [])
+    this.#closing.abort()
+    this.#wakeup.stop()
+    this.#awaited?.resolve()
+    if (isShared) this.#components.membership.delete(ENTRY_PREFIX + this.definition.id)
   }
 }
+
+const FULL = {
+  waiting:
+    `has too many waiting calls: at most ${BOUNDS.waitingPerKey} for one key, and ${BOUNDS.waiting} in all. ` +
+    'Wait for earlier calls.',
+  keys: `already has ${BOUNDS.keys} keys whose buckets are not full. Spread the keys over several limits.`
+} as const
 
 function shortfall(id: string, most: number): string {
   return (

@@ -23,7 +23,8 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
       return rates.create({ id, capacity, refillRate, burst, distributed })
     },
     acquire: async (id, tokens = 1, options = {}) => {
-      running()
+      // Handlers that finish during a graceful stop still need their tokens.
+      if (!rates.has(id)) running()
       checkId(id)
       if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object or undefined')
       checkWait(options)

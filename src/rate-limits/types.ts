@@ -17,8 +17,8 @@ export interface RateLimit
   extends Readonly<Required<{ [K in keyof RateLimitOptions]: NonNullable<RateLimitOptions[K]> }>> {
   readonly id: string
   /**
-   * Resolves once tokens are available: immediately for a local limit, and after about two seconds for a distributed
-   * one. Rejects with `ERR_STOPPED`, or `ERR_NO_SUCH_BUCKET` if it is removed first.
+   * Resolves once `acquire()` answers from the limit's true state. Rejects with `ERR_STOPPED`, `ERR_NO_SUCH_BUCKET` if it
+   * is removed first, or `ERR_NOT_JOINED` for a distributed limit. After that, reading it again waits anew.
    */
   readonly ready: Promise<void>
 }
@@ -32,7 +32,7 @@ export interface AcquireOptions {
    */
   wait?: boolean | undefined
   signal?: AbortSignal | undefined
-  /** In ms. No default. */
+  /** In ms. Default: none with `wait`, and otherwise 30,000. */
   timeout?: number | undefined
 }
 
@@ -65,14 +65,14 @@ export interface RateLimits {
    * Takes all of `tokens` (default 1) or none. A distributed limit answers once it is `ready`.
    *
    * Rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst, or more than the reachable share for
-   * 11 minutes), `ERR_QUEUE_FULL` (10,000 waiters or active keys), `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED` or
-   * `ERR_CONFIG`.
+   * 11 minutes), `ERR_QUEUE_FULL` (10,000 waiting calls for the key, or 5,000,000 used keys), `ERR_NOT_JOINED`,
+   * `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED` or `ERR_CONFIG`.
    */
   acquire(id: string, tokens?: number, options?: AcquireOptions): Promise<Acquired>
   get(id: string): RateLimit | undefined
   /**
-   * Removes the limit from this node and rejects its waiters with `ERR_NO_SUCH_BUCKET`. Returns false if it did not
-   * exist.
+   * Removes the limit from this node and its disk, and rejects its waiters with `ERR_NO_SUCH_BUCKET`. Returns false if
+   * it did not exist.
    */
   remove(id: string): boolean
 }

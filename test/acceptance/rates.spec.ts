@@ -107,8 +107,7 @@ describe('rate limit API', () => {
       granted += sum
       return sum
     }
-    // Each node contributes its share of the capacity with its first pledge. Leased tokens may expire if the machine
-    // stalls.
+    // Leased tokens may expire if the machine stalls.
     await until('more than the parts of two to be granted', async () => (await round()) >= 0 && granted > 200)
     await until('nothing to be left', async () => (await round()) === 0)
     assert.ok(granted <= 300, `${granted} granted`)
@@ -127,9 +126,6 @@ describe('rate limit API', () => {
       answers.map(({ granted }) => granted),
       [true, true, true]
     )
-    nodes[0]!.rateLimits.create('younger', options)
-    const late = nodes[0]!.rateLimits.acquire('younger', 1, { timeout: 1 })
-    await assert.rejects(late, { code: 'ERR_TIMEOUT' })
   })
 
   it("applies another node's lower quota", async () => {

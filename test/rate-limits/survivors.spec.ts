@@ -4,7 +4,7 @@ import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { record } from '../kit/record.ts'
 
 const ID = 'api'
-/** Covers the detection of a silent crash and the expiry of pledges. */
+/** Covers the detection of a silent crash. */
 const RECOVERY_MS = 30_000
 const FORGET_MS = 600_000
 
@@ -32,13 +32,13 @@ async function assertRate(mesh: Mesh, nodes: readonly number[], expected: number
 describe('a shared rate limit', () => {
   const tiny = { capacity: 1, refillRate: 4 }
 
-  // The owner depends on the identities, so each test takes both nodes in turn.
+  // The owner depends on the identities, so each test takes both nodes in turn. A spare node keeps a survivor in the mesh.
   for (const [first, second] of [
     [0, 1],
     [1, 0]
   ] as const) {
     it(`leaves an idle survivor its half of capacity 1 when node ${first} crashes${first === 1 ? ' [slow]' : ''}`, async () => {
-      await using mesh = await createMesh({ nodes: 2 })
+      await using mesh = await createMesh({ nodes: 3 })
       await join(mesh, [0, 1], tiny)
       mesh.crash(first, { silent: true })
       await mesh.advance(RECOVERY_MS)
@@ -73,11 +73,11 @@ describe('a shared rate limit', () => {
     })
 
     it(`applies the lower quota of node ${first} until it stops`, async () => {
-      await using mesh = await createMesh({ nodes: 2 })
+      await using mesh = await createMesh({ nodes: 3 })
       await join(mesh, [second], { capacity: 10, refillRate: 10 })
       await join(mesh, [first], { capacity: 2, refillRate: 2 })
       await assertRate(mesh, [0, 1], 2)
-      mesh.partition([0], [1])
+      mesh.partition([0], [1, 2])
       await mesh.advance(RECOVERY_MS)
       await assertRate(mesh, [0, 1], 2)
       mesh.heal()
@@ -91,9 +91,9 @@ describe('a shared rate limit', () => {
   }
 
   it('gives each node its part when a partition isolates more nodes than there are tokens', async () => {
-    await using mesh = await createMesh({ nodes: 4 })
+    await using mesh = await createMesh({ nodes: 7 })
     await join(mesh, [0, 1, 2, 3], { capacity: 2, refillRate: 4 })
-    mesh.partition([0], [1], [2], [3])
+    mesh.partition([0], [1, 4], [2, 5], [3, 6])
     await mesh.advance(RECOVERY_MS)
     for (const i of [0, 1, 2, 3]) await assertRate(mesh, [i], 1)
   })
@@ -129,9 +129,9 @@ describe('a shared rate limit', () => {
 
   it('keeps its bound when a node that is only cut off is replaced [slow]', async () => {
     for (const seed of [1, 2, 3, 4]) {
-      await using mesh = await createMesh({ nodes: 3, seed })
+      await using mesh = await createMesh({ nodes: 4, seed })
       await join(mesh, [0, 1], { capacity: 10, refillRate: 10 })
-      mesh.partition([0, 2], [1])
+      mesh.partition([0, 2], [1, 3])
       await mesh.advance(RECOVERY_MS)
       await join(mesh, [2], { capacity: 10, refillRate: 10 })
       await assertRate(mesh, [0, 1, 2], 10)

@@ -6,6 +6,8 @@ import { FRAME as HYPARVIEW } from '../../../protocols/hyparview/constants.ts'
 import type { HyParViewMessage } from '../../../protocols/hyparview/messages.ts'
 import * as overlay from '../../../protocols/overlay/codec.ts'
 import type { OverlayMessage, OverlayRecord } from '../../../protocols/overlay/messages.ts'
+import { FOUNDING_VALUE } from '../../../protocols/overlay/messages.ts'
+import { pack, unpack } from '../../../protocols/overlay/pack.ts'
 import * as records from '../../../protocols/overlay/record.ts'
 import * as plumtree from '../../../protocols/plumtree/codec.ts'
 import * as rates from '../../../protocols/rate-limits/codec.ts'
@@ -13,6 +15,7 @@ import { Kind as RATES } from '../../../protocols/rate-limits/constants.ts'
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import { decodeNotice, encodeNotice } from '../../../protocols/relay-notice/codec.ts'
 import { decodePeerRecord, encodePeerRecord } from '../../../src/membership/stored-peers.ts'
+import { BUCKETS_RECORD } from '../../../src/rate-limits/stored-buckets.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const peer = '12D3KooWPeer'
@@ -41,6 +44,7 @@ const claims: readonly OverlayMessage[] = [
   {
     kind: 'delta',
     last: true,
+    standing: 'joined',
     items: [
       {
         peer,
@@ -79,11 +83,12 @@ const neighbours: readonly HyParViewMessage[] = [
 
 const addresses: readonly [string, readonly string[]][] = [[peer, ['/ip4/10.0.0.1/tcp/1']]]
 
+const session = { id: 'tools', session: 7, seq: 1, ack: 0, departed: [9], buckets: [['echo', 1.5]], rest: 2 } as const
+const ask = { key: 'echo', number: 3, needs: [1, 5], ahead: 2, patient: true }
 const tokens: readonly RateMessage[] = [
-  { kind: 'call', id: 'tools', stamp: 1 },
-  { kind: 'pledge', id: 'tools', stamp: 2, sharers: 3, fresh: true },
-  { kind: 'ask', id: 'tools', stamp: 3, key: 'echo', needs: [1, 5], ahead: 2, patient: true },
-  { kind: 'grant', id: 'tools', stamp: 4, key: 'echo', tokens: 10, remaining: 4 }
+  { kind: 'report', ...session, clock: 4.5, settled: true, informed: false, asks: [ask] },
+  { kind: 'update', ...session, reach: 10, grants: [{ key: 'echo', number: 3, tokens: 6, until: 9.5, remaining: 4 }] },
+  { kind: 'reset', id: 'tools' }
 ]
 
 export const members: readonly Target[] = [
@@ -149,6 +154,18 @@ export const members: readonly Target[] = [
     read: detour.decodeRequest,
     write: (request) => (request === undefined ? new Uint8Array(1) : detour.encodeRequest(request)),
     values: [{ target: peer, ttl: 2, path: ['origin', 'relay'] }]
+  }),
+  target({
+    name: 'founding entry',
+    read: (bytes) => FOUNDING_VALUE.decode(unpack(bytes)),
+    write: (value) => pack(FOUNDING_VALUE.encode(value) ?? null),
+    values: [{ awaits: [peer], leads: [[7, peer]] }]
+  }),
+  target({
+    name: 'stored rate-limit buckets',
+    read: BUCKETS_RECORD.decode,
+    write: BUCKETS_RECORD.encode,
+    values: [{ format: 1, savedAt: 5, rest: 0, buckets: [['echo', 1.5]] }]
   }),
   target({
     name: 'rate-limits',

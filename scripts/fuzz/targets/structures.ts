@@ -61,9 +61,8 @@ export const structures: readonly Target[] = [
     refillRate: 0.5,
     burst: 20,
     life: 1,
-    among: 7,
-    reserved: 0.25,
-    reach: 3
+    since: 7,
+    reserved: 0.25
   }),
   structure('publish-subscribe interest', readInterest, {
     pattern: 'news.*',

@@ -1,41 +1,46 @@
 /** Options, inputs and effects of the rate-limit state machine. */
 
-import type { Quota, RateMessage } from '../../../protocols/rate-limits/messages.ts'
+import type { Bucket, Quota, RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import type { RateDefinition } from '../../base/core/flow/token-bucket.ts'
 import type { Request } from './token-demand.ts'
 
 export interface LeaseBucketOptions {
   self: string
-  /** Differs each time this node joins the limit. */
+  /** When this node created the limit, in ms since the Unix epoch. */
   life: number
   id: string
   definition: RateDefinition
-  /** If false, this node owns the whole limit from the start. */
-  shared: boolean
   /** The maximum number of keys. */
   keys: number
   /** The budget of waiting requests, which the keys share. */
   waiting: number
-  /** How long a failed node keeps its share because it may only be partitioned, in ms. */
+  /** The most waiting requests of one key. */
+  waitingPerKey: number
+  /** The least time for which a failed node keeps its share because it may only be partitioned, in ms. */
   forgetAfter: number
 }
 
 /** What another node announces about its part in the limit. `RateEntry` describes the fields. */
 export interface Participation {
   life: number
-  among?: number | undefined
+  since: number
   /** The quota that it declares. Default: this node's. */
   quota?: Quota | undefined
   reserved?: number | undefined
-  reach?: number | undefined
 }
 
 export type LeaseInput =
   /** Tickets must increase, and `tokens` must not exceed capacity + burst. */
   | ({ kind: 'acquire' } & Request)
   | { kind: 'cancel'; ticket: number; key: string }
-  /** All live members know that this node has joined, and the pledges of its previous run have expired. */
+  /** Adds buckets that were stored `age` ms ago. `rest` is the bucket of all other keys. */
+  | { kind: 'restore'; buckets: readonly Bucket[]; rest: number; age: number }
+  /** This node may use its share: its stored buckets are restored, and all live members know that it takes part. */
   | { kind: 'settle' }
+  /** This node has lost the mesh. It grants nothing until it settles again. */
+  | { kind: 'unsettle'; since: number }
+  /** This node is about to stop. It takes no more tokens from the buckets, and hands them over. */
+  | { kind: 'leave' }
   /** Another node has joined the limit or changed its announcement. */
   | ({ kind: 'sharer'; peer: string } & Participation)
   /** A node has left the limit or, if `left` is false, failed. */
@@ -46,15 +51,10 @@ export type LeaseInput =
 export type LeaseEffect =
   | { kind: 'send'; to: string; message: RateMessage }
   | { kind: 'end'; ticket: number; granted: boolean; remaining: number }
-  /** The request exceeds the limit on waiters or keys. */
-  | { kind: 'full'; ticket: number }
-  /**
-   * This node made its first pledge. Peers need the participants' fingerprint to tell whether their own shares are
-   * unused.
-   */
-  | { kind: 'pledged'; among: number }
-  /** These fields of this node's announcement have changed. */
-  | { kind: 'announce'; reserved: number | undefined; reach: number | undefined }
+  /** The request exceeds the limit on waiting requests or on keys. */
+  | { kind: 'full'; ticket: number; of: 'waiting' | 'keys' }
+  /** The reservation that this node announces has changed. */
+  | { kind: 'announce'; reserved: number | undefined }
   /** The lowest declared quota has changed. */
   | { kind: 'quota'; quota: Quota }
   /** `count` more requests have been waiting for some seconds because they exceed `reach`. */

@@ -1,15 +1,16 @@
 /** Tracks the participants of a distributed rate limit, and derives its owner, its quota and the size of each share. */
 
-import { MAX_RESERVED, PROMISE } from '../../../protocols/rate-limits/constants.ts'
+import { MAX_DEPARTED, MAX_RESERVED } from '../../../protocols/rate-limits/constants.ts'
 import type { Quota } from '../../../protocols/rate-limits/messages.ts'
-import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
+import { memberHash } from '../../base/core/hash.ts'
 import type { LeaseBucketOptions, Participation } from './lease-types.ts'
-import { lowerQuota, sizeOf } from './quotas.ts'
+import { fillTimeOf, lowerQuota } from './quotas.ts'
+
+/** A node that is cut off notices within this time that it has lost the mesh, and stops granting. */
+const NOTICE_MS = 60_000
 
 interface Sharer extends Participation {
   quota: Quota
-  /** Hash of the peer ID, used to choose the owner. */
-  hash: number
   /** Hash of the peer ID and incarnation. */
   mark: number
   /** The sequence number of its arrival. A node that returns while it still counts keeps the number. */
@@ -19,7 +20,7 @@ interface Sharer extends Participation {
 interface LostSharer extends Sharer {
   /** The sequence number of its departure. */
   departure: number
-  /** The share that it may still be using behind a partition. It is 0 after a graceful leave. */
+  /** The share that it may still be using behind a partition. */
   share: number
   /** When it stops counting, in monotonic ms. */
   until: number
@@ -27,6 +28,7 @@ interface LostSharer extends Sharer {
 
 /**
  * A failed participant and its quota still count for a while, because it may be using its share behind a partition.
+ * They count at least until the tokens that it may have granted unseen have been refilled.
  *
  * Invariant: `count` is at least the size of every group of counted nodes that this node saw alive at the same time.
  * The shares of such a group therefore sum to at most 1, however it is partitioned. A node that replaces a failed one
@@ -34,10 +36,12 @@ interface LostSharer extends Sharer {
  */
 export class LimitParticipants {
   readonly #options: LeaseBucketOptions
-  readonly #key: number
   readonly #live = new Map<string, Sharer>()
   readonly #lost = new Map<string, LostSharer>()
+  /** The marks of the latest participants to leave gracefully, oldest first. */
+  readonly #departed = new Set<number>()
   #sequence = 0
+  #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
   #reserved = 0
   #parts = 1
@@ -45,15 +49,14 @@ export class LimitParticipants {
   #owner: string
 
   constructor(options: LeaseBucketOptions) {
-    const { self, life, id, definition } = options
+    const { self, life, definition } = options
     this.#options = options
-    this.#key = hashText(id)
     this.#quota = definition
     this.#owner = self
-    this.up(self, { life })
+    this.up(self, { life, since: life })
   }
 
-  /** The most participants that were alive at the same time. Includes this node and recently departed ones. */
+  /** The most participants that were alive at the same time. Includes this node and recently failed ones. */
   get count(): number {
     return this.#count
   }
@@ -64,7 +67,7 @@ export class LimitParticipants {
   }
 
   /**
-   * An owner counts each pledge as at most `1 / parts`. It exceeds `count` if nodes have joined since a failure, so
+   * Each share is `1 / parts` of the limit. It exceeds `count` if nodes have joined since a failure, so
    * that the live nodes leave the largest reservation among them unused.
    */
   get parts(): number {
@@ -76,15 +79,23 @@ export class LimitParticipants {
     return this.#quota
   }
 
-  /** The live participant chosen by rendezvous hashing. */
+  /** The live participant that has taken part for longest, so that neither a new nor a waking node takes over. */
   get owner(): string {
     return this.#owner
   }
 
-  /** The largest request that the owner can grant, if the owner is another node. */
-  get reach(): number {
-    const { reach } = this.#live.get(this.#owner)!
-    return Math.min(sizeOf(this.#quota), reach ?? Number.POSITIVE_INFINITY)
+  /** Passed on, so that a node which missed a departure does not take it for a failure. */
+  get departed(): number[] {
+    return [...this.#departed]
+  }
+
+  get isAlone(): boolean {
+    return this.#live.size === 1
+  }
+
+  /** When the next failed participant stops counting, in monotonic ms. */
+  get forgetAt(): number {
+    return this.#forgetAt
   }
 
   /** The other live participants. */
@@ -96,50 +107,52 @@ export class LimitParticipants {
     return this.#live.has(peer)
   }
 
-  /** An order-independent hash of the live participants and their incarnations. */
-  get fingerprint(): number {
-    let all = 0
-    for (const { mark } of this.#live.values()) all ^= mark
-    return all >>> 0
+  /** Whether the participant has failed or is cut off, as opposed to having left. */
+  isLost(peer: string): boolean {
+    return this.#lost.has(peer)
   }
 
-  /**
-   * Whether other nodes may have used this node's share. That is possible if any pledged under a different set of
-   * participants.
-   */
-  get used(): boolean {
-    const { fingerprint } = this
-    for (const { among } of this.#live.values()) if (among !== undefined && among !== fingerprint) return true
-    return this.#lost.size > 0
-  }
-
-  /** Adds or updates a participant. Returns true if it has just joined or made its first pledge. */
-  up(peer: string, participation: Participation): boolean {
-    const { life, among, quota = this.#options.definition } = participation
-    const known = this.#live.get(peer)
-    const arrival = (known ?? this.#lost.get(peer))?.arrival ?? this.#sequence++
-    const mark = memberHash(peer, String(life))
+  /** Adds or updates a participant. */
+  up(peer: string, participation: Participation): void {
+    const { life, quota = this.#options.definition } = participation
+    const mark = memberHash(peer, String(life)) >>> 0
+    const arrival = (this.#live.get(peer) ?? this.#lost.get(peer))?.arrival ?? this.#sequence++
+    this.#departed.delete(mark)
     this.#lost.delete(peer)
-    this.#live.set(peer, { ...participation, quota, hash: hashText(peer), mark, arrival })
+    this.#live.set(peer, { ...participation, quota, mark, arrival })
     this.#derive()
-    return known?.mark !== mark || known.among !== among
   }
 
-  /** `left` is true for a graceful leave, after which the node counts only until its last pledge has expired. */
+  /** `left` is true for a graceful leave, after which the node no longer counts. */
   down(peer: string, left: boolean, now: number): void {
     const sharer = this.#live.get(peer)
     if (sharer === undefined) return
     this.#live.delete(peer)
-    const until = now + (left ? PROMISE : this.#options.forgetAfter)
-    this.#lost.set(peer, { ...sharer, departure: this.#sequence++, share: left ? 0 : 1 / this.#count, until })
+    if (left) this.#addDeparted(sharer.mark)
+    else if (!this.#departed.has(sharer.mark)) {
+      const until = now + Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
+      this.#lost.set(peer, { ...sharer, departure: this.#sequence++, share: 1 / this.#count, until })
+    }
     this.#derive()
   }
 
-  /** Returns true if a departed participant stopped counting. */
+  /** Takes note of departures that another node has seen. */
+  learn(departed: readonly number[]): void {
+    if (departed.length === 0) return
+    for (const mark of departed) this.#addDeparted(mark)
+    for (const [peer, { mark }] of this.#lost) if (this.#departed.has(mark)) this.#lost.delete(peer)
+    this.#derive()
+  }
+
+  #addDeparted(mark: number): void {
+    this.#departed.add(mark)
+    if (this.#departed.size > MAX_DEPARTED) this.#departed.delete(this.#departed.values().next().value!)
+  }
+
+  /** Returns true if a failed participant stopped counting. */
   forget(now: number): boolean {
-    const before = this.#lost.size
+    if (now < this.#forgetAt) return false
     for (const [peer, { until }] of this.#lost) if (until <= now) this.#lost.delete(peer)
-    if (this.#lost.size === before) return false
     this.#derive()
     return true
   }
@@ -148,6 +161,7 @@ export class LimitParticipants {
     const live = [...this.#live.values()]
     const lost = [...this.#lost.values()]
     const peak = peakOf(live, lost)
+    this.#forgetAt = Math.min(...lost.map(({ until }) => until))
     this.#count = peak.count
     this.#reserved = Math.min(MAX_RESERVED, peak.share)
     const reserved = live.reduce((most, sharer) => Math.max(most, sharer.reserved ?? 0), this.#reserved)
@@ -157,11 +171,10 @@ export class LimitParticipants {
   }
 
   #elect(): void {
-    let best = -1
-    for (const [peer, { hash }] of this.#live) {
-      const score = affinity(this.#key, hash)
-      if (score > best || (score === best && peer < this.#owner)) {
-        best = score
+    let earliest = Number.POSITIVE_INFINITY
+    for (const [peer, { since }] of this.#live) {
+      if (since < earliest || (since === earliest && peer < this.#owner)) {
+        earliest = since
         this.#owner = peer
       }
     }

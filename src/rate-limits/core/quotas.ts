@@ -1,6 +1,10 @@
-/** Compares the quotas that nodes declare for one rate limit. */
+/** Compares the quotas that nodes declare for one rate limit, and derives its timers from them. */
 
+import { TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Quota } from '../../../protocols/rate-limits/messages.ts'
+
+const MAX_TERM_MS = 60_000
+const MAX_PATIENCE_MS = 5_000
 
 /** The most tokens that a bucket holds. */
 export function sizeOf({ capacity, burst }: Quota): number {
@@ -16,4 +20,19 @@ export function lowerQuota(a: Quota, b: Quota): Quota {
   const capacity = Math.min(a.capacity, b.capacity)
   const burst = Math.min(sizeOf(a), sizeOf(b)) - capacity
   return { capacity, refillRate: Math.min(a.refillRate, b.refillRate), burst }
+}
+
+/** The time in which an empty bucket fills, in ms. */
+export function fillTimeOf(quota: Quota): number {
+  return (sizeOf(quota) / quota.refillRate) * 1_000
+}
+
+/** How long granted tokens stay valid, in ms. A slow limit's tokens are too scarce to lose to a slow link. */
+export function termOf({ refillRate }: Quota): number {
+  return Math.min(MAX_TERM_MS, Math.max(TERM, 1_000 / refillRate))
+}
+
+/** How long a peer may leave a frame unanswered before a node goes on without it, in ms. */
+export function patienceOf(quota: Quota): number {
+  return Math.min(MAX_PATIENCE_MS, termOf(quota) / 2)
 }

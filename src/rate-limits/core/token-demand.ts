@@ -25,22 +25,26 @@ const PREFETCH_FRACTION = 0.1
  * is parked outside the queue, and returns to its position when the reach covers it.
  */
 export class TokenDemand {
-  /** Non-waiting requests come first. */
   line: Waiter[] = []
   parked: Waiter[] = []
-  /** The unanswered request to the owner: its timestamp, its recipient and the last ticket that it covers. */
-  asked: { at: number; of: string; last: number; patient: boolean } | undefined
-  /** The timestamp of the first request to an owner. */
-  firstAskedAt: number | undefined
+  /** The unanswered ask: its number and the last ticket that it covers. */
+  asked: { number: number; last: number } | undefined
+  /** Whether the owner has lacked the tokens for the first request. The queue then holds only waiting requests. */
+  isShort = false
   /** The owner's remaining tokens at its last answer. */
   remaining = 0
   #leases: { tokens: number; until: number }[] = []
   #spent = 0
   #spentAt = 0
 
+  /** The number of requests that wait for an answer. */
+  get size(): number {
+    return this.line.length + this.parked.length
+  }
+
   /** Whether there are no waiters and no leased tokens. */
   idle(now: number): boolean {
-    return this.line.length === 0 && this.parked.length === 0 && this.held(now) === 0
+    return this.size === 0 && this.held(now) === 0
   }
 
   add({ ticket, key, tokens, wait }: Request, reach: number, now: number): void {
@@ -57,7 +61,7 @@ export class TokenDemand {
     for (const waiter of parking) waiter.parkedAt = now
     this.parked = [...this.parked.filter((waiter) => mustPark(waiter, reach)), ...parking]
     this.line = [...this.line.filter((waiter) => !mustPark(waiter, reach)), ...resuming]
-    this.line.sort((a, b) => Number(a.wait) - Number(b.wait) || a.ticket - b.ticket)
+    this.line.sort((a, b) => a.ticket - b.ticket)
     return true
   }
 

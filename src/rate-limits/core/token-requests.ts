@@ -1,117 +1,108 @@
-/** The owner's queue of token requests for a distributed rate limit. */
+/** The owner's queues of asks for a rate limit. */
 
 import type { Ask } from '../../../protocols/rate-limits/messages.ts'
-import type { KeyedBuckets } from '../../base/core/flow/keyed-buckets.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
+import type { BucketTable } from './bucket-table.ts'
 
-interface Waiting {
-  from: string
-  ask: Ask
-  /** Expiry in monotonic ms. The requester repeats a request that it still needs. */
-  until: number
+/** The asks for one key. It is due when its first ask can be answered. */
+interface Line extends Due {
+  readonly key: string
+  asks: { from: string; ask: Ask }[]
 }
 
-export interface Granted {
-  to: string
-  ask: Ask
-  tokens: number
-  remaining: number
-}
+/** `remaining` is undefined if the table has no room for the key. */
+export type Answer = (to: string, ask: Ask, tokens: number, remaining: number | undefined) => void
+
+const AT_ONCE = Number.NEGATIVE_INFINITY
 
 /**
  * Each key has a FIFO queue with one entry per node, so nodes are served in rotation. Grants cover whole requests, so
- * that leased tokens are usable. An entry whose first need exceeds `reach` keeps its position but is passed over.
+ * that leased tokens are usable. An entry whose first need exceeds the reach keeps its position but is passed over.
  */
 export class TokenRequests {
-  readonly #buckets: KeyedBuckets
-  /** Non-empty queues by key. */
-  readonly #waiting = new Map<string, Waiting[]>()
-  readonly #keysPerPeer: number
-  readonly #keys = new Map<string, number>()
-  /** The largest request that the buckets can cover. */
-  reach = Number.POSITIVE_INFINITY
+  readonly #table: BucketTable
+  readonly #lines = new Map<string, Line>()
+  readonly #due = new DeadlineHeap<Line>()
 
-  constructor(buckets: KeyedBuckets, keysPerPeer: number) {
-    this.#buckets = buckets
-    this.#keysPerPeer = keysPerPeer
+  constructor(table: BucketTable) {
+    this.#table = table
   }
 
-  /** Returns the answer unless the request is queued. A request without `needs` cancels the node's previous one. */
-  add(from: string, ask: Ask, until: number): Granted | undefined {
-    const { key, needs, patient } = ask
-    const former = this.#waiting.get(key)?.find((waiting) => waiting.from === from)
-    if (former !== undefined && patient && needs.length > 0) {
-      former.ask = ask
-      former.until = until
-      return undefined
-    }
-    if (former !== undefined) this.remove(from, key)
-    if (needs.length === 0) return undefined
-    const line = this.#waiting.get(key)
-    const granted = this.#eligible(key).length === 0 ? this.#grant(from, ask, 1) : undefined
-    if (granted !== undefined) return granted
-    const keys = this.#keys.get(from) ?? 0
-    if (!patient || keys >= this.#keysPerPeer) return { to: from, ask, tokens: 0, remaining: this.#remaining(key) }
-    this.#keys.set(from, keys + 1)
-    if (line === undefined) this.#waiting.set(key, [{ from, ask, until }])
-    else line.push({ from, ask, until })
-    return undefined
+  /** The number of keys with asks. */
+  get size(): number {
+    return this.#lines.size
   }
 
-  remove(from: string, key: string): void {
-    const line = this.#waiting.get(key)
-    const at = line?.findIndex((waiting) => waiting.from === from) ?? -1
-    if (line !== undefined && at >= 0) this.#take(key, line, at)
+  /** When `serve` next has work, in monotonic ms. */
+  get next(): number {
+    return this.#due.next
   }
 
-  /** Serves the key's queue until the tokens run out. */
-  *serve(key: string, now: number): Iterable<Granted> {
-    for (const { from, until } of [...(this.#waiting.get(key) ?? [])]) if (until <= now) this.remove(from, key)
-    for (let line = this.#eligible(key); line.length > 0; line = this.#eligible(key)) {
-      const { from, ask } = line[0]!
-      const granted = this.#grant(from, ask, line.length)
-      if (granted === undefined) return
-      this.remove(from, key)
-      yield granted
+  /** The ask takes the position of the node's previous one. Without `needs`, it only cancels that. */
+  add(from: string, ask: Ask): void {
+    const { key } = ask
+    const line = this.#lines.get(key) ?? { key, asks: [], at: AT_ONCE, slot: -1 }
+    this.#lines.set(key, line)
+    const at = line.asks.findIndex((waiting) => waiting.from === from)
+    if (ask.needs.length > 0) line.asks[at < 0 ? line.asks.length : at] = { from, ask }
+    else if (at >= 0) line.asks.splice(at, 1)
+    this.#schedule(line, AT_ONCE)
+  }
+
+  /** Looks at all queues again, after a change of the share or the quota, and drops the asks of `without`. */
+  review(without?: string): void {
+    for (const line of this.#lines.values()) {
+      if (without !== undefined) line.asks = line.asks.filter(({ from }) => from !== without)
+      this.#schedule(line, AT_ONCE)
     }
   }
 
-  #eligible(key: string): Waiting[] {
-    return this.#waiting.get(key)?.filter(({ ask }) => ask.needs[0]! <= this.reach) ?? []
+  /** Answers the asks that are due. */
+  serve(share: number, now: number, answer: Answer): void {
+    for (let line = this.#due.take(now); line !== undefined; line = this.#due.take(now))
+      this.#serve(line, share, now, answer)
   }
 
-  keys(): Iterable<string> {
-    return this.#waiting.keys()
+  #serve(line: Line, share: number, now: number, answer: Answer): void {
+    const table = this.#table
+    const { key, asks } = line
+    const reach = table.reach(share)
+    const hasRoom = table.admits(key)
+    let wait: number | undefined
+    line.asks = []
+    for (const waiting of asks) {
+      const { from, ask } = waiting
+      const tokens = hasRoom && wait === undefined ? this.#take(ask, share, asks.length === 1) : 0
+      if (!hasRoom) answer(from, ask, 0, undefined)
+      else if (tokens > 0 || !ask.patient) answer(from, ask, tokens, table.available(key, share))
+      else {
+        line.asks.push(waiting)
+        if (ask.needs[0]! <= reach) wait ??= table.wait(key, ask.needs[0]!, share)
+      }
+    }
+    // Rounding must not make the line due again at this instant.
+    this.#schedule(line, now + Math.max(0.01, wait ?? Number.POSITIVE_INFINITY))
   }
 
-  /** The time in ms until the first request can be served. Infinity if there is none or the share is too small. */
-  wait(key: string): number {
-    const [first] = this.#eligible(key)
-    return first === undefined ? Number.POSITIVE_INFINITY : this.#buckets.wait(key, first.ask.needs[0]!)
-  }
-
-  #grant(to: string, ask: Ask, askers: number): Granted | undefined {
-    const { key, needs, ahead } = ask
+  #take({ key, needs, ahead }: Ask, share: number, isAlone: boolean): number {
+    const table = this.#table
+    const available = table.available(key, share)
     let tokens = 0
     for (const need of needs) {
-      if (!this.#buckets.take(key, need)) break
+      if (tokens + need > available) break
       tokens += need
     }
-    if (tokens === 0) return undefined
-    // Grant a prefetch only if no other node waits, and at most half of the remaining tokens.
-    const spare = askers > 1 ? 0 : Math.min(ahead, Math.floor(this.#remaining(key) / 2))
-    if (spare > 0 && this.#buckets.take(key, spare)) tokens += spare
-    return { to, ask, tokens, remaining: this.#remaining(key) }
+    if (tokens === 0) return 0
+    // A prefetch may expire unused, so it is at most half of the rest, and at most what one second refills.
+    if (isAlone) tokens += Math.floor(Math.min(ahead, (available - tokens) / 2, table.quota.refillRate))
+    table.take(key, tokens, share)
+    return tokens
   }
 
-  #remaining(key: string): number {
-    return Math.floor(this.#buckets.level(key) + 1e-6)
-  }
-
-  #take(key: string, line: Waiting[], at: number): void {
-    const [{ from }] = line.splice(at, 1) as [Waiting]
-    const keys = this.#keys.get(from)! - 1
-    if (keys === 0) this.#keys.delete(from)
-    else this.#keys.set(from, keys)
-    if (line.length === 0) this.#waiting.delete(key)
+  #schedule(line: Line, at: number): void {
+    this.#due.remove(line)
+    line.at = at
+    if (line.asks.length === 0) this.#lines.delete(line.key)
+    else this.#due.add(line)
   }
 }

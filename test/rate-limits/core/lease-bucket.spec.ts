@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { TERM } from '../../../protocols/rate-limits/constants.ts'
+import type { Grant } from '../../../protocols/rate-limits/messages.ts'
 import { LeaseBucket } from '../../../src/rate-limits/core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from '../../../src/rate-limits/core/lease-types.ts'
+import { termOf } from '../../../src/rate-limits/core/quotas.ts'
 import { seeded } from '../../base/core/seeded.ts'
 import { seedTiers } from '../../kit/seed-tiers.ts'
 import { DRIFT, excess, LeaseWorld, type Node } from './lease-world.ts'
@@ -15,11 +17,13 @@ const KEYS = ['', 'a', 'b']
 function play(seed: number, sides: number, trouble: (world: LeaseWorld) => void): number {
   const random = seeded(seed)
   const capacity = 1 + Math.floor(random() * 100)
-  const refillRate = capacity / (1 + random() * 10)
+  // A limit that hardly refills shows any token that is granted twice.
+  const refillRate = capacity / (random() < 0.3 ? 86_400 : 1 + random() * 10)
   const definition = { capacity, refillRate, burst: random() < 0.5 ? 0 : Math.floor((random() * capacity) / 2) }
   const most = capacity + definition.burst
   const world = new LeaseWorld(random, definition, 2 + Math.floor(random() * 4))
   world.loss = [0, 0, 0.05, 0.3][world.below(4)]!
+  world.late = [0, 0.002, 0.02][world.below(3)]!
   world.detection = [100, 1_000, 8_000][world.below(3)]!
   const call = (): void => {
     const node = world.nodes[world.below(world.nodes.length)]!
@@ -39,17 +43,12 @@ function play(seed: number, sides: number, trouble: (world: LeaseWorld) => void)
   }
   // All nodes know each other by then.
   world.after(world.between(3_000, 10_000), worry)
-  const look = (): void => {
-    const { share } = world
-    assert.ok(share <= sides + 1e-9, `seed ${seed}, at ${world.now}: ${share} of the limit is given out`)
-    world.after(100, look)
-  }
-  world.after(0, look)
   world.run(60_000)
   const rate = refillRate * (1 + DRIFT)
   // A node whose share is less than one token may still collect one.
   const rounding = most < world.nodes.length ? world.nodes.length - 1 : 0
-  const bound = sides * (most + (rate * TERM * (1 + 3 * DRIFT)) / 1_000) * 1.001 + rounding
+  const bound =
+    sides * (most + (rate * termOf(definition) * (1 + 3 * DRIFT)) / 1_000) * 1.001 + rounding + world.resets * most
   for (const key of KEYS) {
     const over = excess(world.ended, key, sides * rate)
     assert.ok(over <= bound, `seed ${seed}, key '${key}': ${over} tokens where ${bound} may be`)
@@ -77,7 +76,9 @@ describe('core/flow/lease-bucket', () => {
         play(seed, 1, (world) => {
           const node = world.nodes[world.below(world.nodes.length)]!
           // The limit resets if no node survives.
-          const survives = world.nodes.some((other) => other !== node && other.up && other.settled)
+          const survives = world.nodes.some(
+            (other) => other !== node && other.up && !other.leaving && other.machine.isReady
+          )
           if (!node.up) world.restart(node)
           else if (survives && world.below(2) === 0) world.crash(node)
           else if (survives) world.leave(node)
@@ -115,6 +116,7 @@ describe('core/flow/lease-bucket', () => {
 
     it('grants the full rate to any node', () => {
       const world = new LeaseWorld(seeded(1), definition, 3)
+      world.late = 0
       world.run(5_000)
       for (const node of world.nodes) greedy(world, node)
       world.run(25_000)
@@ -126,20 +128,33 @@ describe('core/flow/lease-bucket', () => {
       }
     })
 
-    it('answers a request that arrives just before the owner has settled', () => {
-      const definition = { capacity: 30, refillRate: 1e-6, burst: 0 }
-      const options = { life: 1, id: 'young', definition, shared: true, keys: 8, waiting: 8, forgetAfter: 1_000 }
-      const grants = ['a', 'b'].flatMap((self) => {
-        const [bucket, peer] = [new LeaseBucket({ ...options, self }, 0), self === 'a' ? 'b' : 'a']
-        const effects: LeaseEffect[] = []
-        const ask = { kind: 'ask', id: 'young', key: '', stamp: 0, needs: [1], ahead: 0, patient: false } as const
-        bucket.handle({ kind: 'sharer', peer, life: 1, among: undefined }, 0, effects)
-        bucket.handle({ kind: 'message', from: peer, message: ask }, 1, effects)
-        bucket.handle({ kind: 'settle' }, 2, effects)
-        return effects.flatMap((it) => (it.kind === 'send' && it.message.kind === 'grant' ? [it.message.tokens] : []))
-      })
-      // Only one of the two is the owner.
-      assert.deepEqual(grants.sort(), [0, 1])
+    it('answers a request that is made before any node has settled', () => {
+      const world = new LeaseWorld(seeded(1), { ...definition, refillRate: 1e-6 }, 3)
+      for (const node of world.nodes) world.acquire(node, '', 1, false)
+      world.run(5_000)
+      assert.deepEqual(
+        world.ended.map(({ granted }) => granted),
+        [true, true, true]
+      )
+    })
+
+    it('grants exactly the quota while its nodes restart in turn', () => {
+      for (const seed of SEEDS.slice(0, 20)) {
+        const world = new LeaseWorld(seeded(seed), { ...definition, refillRate: 1e-6 }, 3)
+        world.late = 0
+        world.run(2_000)
+        for (const [i, node] of [...world.nodes, ...world.nodes].entries()) {
+          const caller = world.nodes[(i + 1 + world.below(2)) % 3]!
+          for (let calls = 0; calls < 4; calls++)
+            world.after(world.between(0, 800), () => world.acquire(caller, '', 1, false))
+          world.after(world.between(0, 300), () => world.leave(node))
+          world.run(world.now + 2_000)
+          world.restart(node)
+          for (let calls = 0; calls < 2; calls++) world.acquire(world.nodes[world.below(3)]!, '', 1, false)
+          world.run(world.now + 2_000)
+        }
+        assert.deepEqual([granted(world), world.ended.length], [30, 36], `seed ${seed}`)
+      }
     })
 
     it('starts with full capacity when the nodes join together [slow]', () => {
@@ -155,6 +170,7 @@ describe('core/flow/lease-bucket', () => {
 
     it('lets one node use the shares of idle nodes', () => {
       const world = new LeaseWorld(seeded(2), definition, 3)
+      world.late = 0
       world.run(5_000)
       greedy(world, world.nodes[1]!)
       world.run(15_000)
@@ -163,6 +179,7 @@ describe('core/flow/lease-bucket', () => {
 
     it("gives each side of a partition its nodes' shares", () => {
       const world = new LeaseWorld(seeded(3), definition, 3)
+      world.late = 0
       world.run(5_000)
       for (const node of world.nodes) greedy(world, node)
       world.part(new Map(world.nodes.map(({ peer }, i) => [peer, i === 0 ? 0 : 1])))
@@ -178,6 +195,7 @@ describe('core/flow/lease-bucket', () => {
     it('keeps the remaining shares if the owner dies, and the full rate if it leaves', () => {
       for (const how of ['crash', 'leave'] as const) {
         const world = new LeaseWorld(seeded(4), definition, 3)
+        world.late = 0
         world.run(5_000)
         // The owner is the node that receives the requests.
         for (const node of world.nodes) greedy(world, node)
@@ -202,111 +220,99 @@ describe('core/flow/lease-bucket', () => {
     })
   })
 
-  it('reports the key limit, even to waiting requests', () => {
-    const definition = { capacity: 1, refillRate: 1e-6, burst: 0 }
-    const bounds = { keys: 3, waiting: 10, forgetAfter: 600_000 }
-    const machine = new LeaseBucket({ self: 'a', life: 1, id: 'limit', definition, shared: false, ...bounds }, 0)
-    const ends = [1, 2, 3, 4, 5].map((ticket) => {
+  const bounds = { keys: 3, waiting: 8, waitingPerKey: 3, forgetAfter: 600_000 }
+
+  /** The machine of node `b`, as a function from inputs to effects. */
+  function machineOf(refillRate: number): (input: LeaseInput, now: number) => LeaseEffect[] {
+    const definition = { capacity: 10, refillRate, burst: 0 }
+    const machine = new LeaseBucket({ self: 'b', life: 1, id: 'limit', definition, ...bounds }, 0)
+    return (input, now) => {
       const effects: LeaseEffect[] = []
-      machine.handle({ kind: 'acquire', ticket, key: `${ticket}`, tokens: 1, wait: ticket === 5 }, 0, effects)
-      return effects.map((effect) => (effect.kind === 'end' ? effect.granted : effect.kind))
-    })
-    assert.deepEqual(ends, [[true], [true], [true], ['full'], ['full']])
+      machine.handle(input, now, effects)
+      return effects
+    }
+  }
+
+  it('reports the key limit, even to waiting requests, until a bucket is full again', () => {
+    const tell = machineOf(1)
+    tell({ kind: 'settle' }, 0)
+    const ends = [1, 2, 3, 4, 5, 6].map((ticket) =>
+      tell({ kind: 'acquire', ticket, key: `${ticket}`, tokens: 1, wait: ticket === 5 }, ticket === 6 ? 1_000 : 0).map(
+        (effect) => (effect.kind === 'end' ? effect.granted : effect.kind)
+      )
+    )
+    assert.deepEqual(ends, [[true], [true], [true], ['full'], ['full'], [true]])
   })
 
   describe('that leases from another owner', () => {
-    const options = { self: 'a', life: 1, definition: { capacity: 10, refillRate: 10, burst: 0 }, shared: true }
-    const bounds = { keys: 10, waiting: 3, forgetAfter: 600_000 }
+    const asksOf = (effects: LeaseEffect[]) =>
+      effects.flatMap((it) => (it.kind === 'send' && it.message.kind === 'report' ? it.message.asks : []))
+    const endsOf = (effects: LeaseEffect[]) =>
+      effects.flatMap((it) => (it.kind === 'end' ? [[it.ticket, it.granted, it.remaining]] : []))
 
-    /** The machine of node `a` and its output, for a limit owned by `b`. */
+    /** Node `b` in a session with the owner `a`, which it has asked for 2 tokens at 1,000 ms. */
     function ofAnother() {
-      for (let i = 0; ; i++) {
-        const machine = new LeaseBucket({ ...options, ...bounds, id: `limit-${i}` }, 0)
-        const tell = (input: LeaseInput, now: number): LeaseEffect[] => {
-          const effects: LeaseEffect[] = []
-          machine.handle(input, now, effects)
-          return effects
-        }
-        tell({ kind: 'sharer', peer: 'b', life: 1, among: 0 }, 0)
-        const [asked] = tell({ kind: 'acquire', ticket: 1, key: '', tokens: 2, wait: true }, 1_000)
-        if (asked?.kind !== 'send') continue
-        const grant = (from: string, stamp: number, now: number, tokens = 5) => {
-          const message = { kind: 'grant', id: `limit-${i}`, key: '', stamp, tokens, remaining: 1 } as const
-          return tell({ kind: 'message', from, message }, now)
-        }
-        return { tell, grant, asked }
+      const tell = machineOf(10)
+      const [opening] = tell({ kind: 'sharer', peer: 'a', life: 0, since: 0 }, 0)
+      assert.ok(opening?.kind === 'send' && opening.message.kind === 'report')
+      const header = { kind: 'update', id: 'limit', session: opening.message.session, ack: 1, reach: 10 } as const
+      let seq = 0
+      const update = (grants: Grant[], now: number, { from = 'a', ...changes } = {}) => {
+        const message = { ...header, seq: ++seq, departed: [], buckets: [], rest: 0, grants, ...changes }
+        return tell({ kind: 'message', from, message }, now)
       }
+      const acquire = (ticket: number, tokens: number, wait: boolean, now: number, key = '') =>
+        tell({ kind: 'acquire', ticket, key, tokens, wait }, now)
+      update([], 1)
+      tell({ kind: 'settle' }, 2)
+      return { tell, update, acquire, asked: asksOf(acquire(1, 2, true, 1_000)) }
     }
+    const GRANT = { key: '', number: 1, tokens: 5, until: 1_000 + TERM, remaining: 1 }
 
     it('spends only the tokens that it was granted', () => {
-      const { tell, grant, asked } = ofAnother()
-      const ask = { kind: 'ask', key: '', stamp: 1_000, needs: [2], ahead: 0, patient: true }
-      const { id, ...rest } = asked.message as { id: string }
-      assert.ok(id.startsWith('limit-'))
-      assert.deepEqual({ to: asked.to, message: rest }, { to: 'b', message: ask })
-      assert.deepEqual(grant('b', 1_000, 1_100), [{ kind: 'end', ticket: 1, granted: true, remaining: 4 }])
-      const [end] = tell({ kind: 'acquire', ticket: 2, key: '', tokens: 3, wait: true }, 1_000 + TERM - 1)
-      assert.deepEqual(end, { kind: 'end', ticket: 2, granted: true, remaining: 1 })
-      const [again] = tell({ kind: 'acquire', ticket: 3, key: '', tokens: 1, wait: true }, 1_000 + TERM - 1)
-      assert.equal(again?.kind, 'send')
+      const { update, acquire, asked } = ofAnother()
+      assert.deepEqual(asked, [{ key: '', number: 1, needs: [2], ahead: 0, patient: false }])
+      assert.deepEqual(endsOf(update([GRANT], 1_100)), [[1, true, 4]])
+      assert.deepEqual(endsOf(acquire(2, 3, true, 1_000 + TERM - 1)), [[2, true, 1]])
+      assert.equal(asksOf(acquire(3, 1, true, 1_000 + TERM - 1)).length, 1)
     })
 
     it('does not spend an expired lease, however late the grant arrives', () => {
-      const { tell, grant } = ofAnother()
-      grant('b', 1_000, 1_100)
-      const [asked] = tell({ kind: 'acquire', ticket: 2, key: '', tokens: 3, wait: true }, 1_000 + TERM)
-      assert.equal(asked?.kind, 'send')
-      assert.deepEqual(
-        grant('b', 1_000 + TERM, 1_000 + 2 * TERM).map(({ kind }) => kind),
-        ['send'],
-        'it asks anew'
-      )
+      const { update, acquire } = ofAnother()
+      update([GRANT], 1_100)
+      assert.equal(asksOf(acquire(2, 3, false, 1_000 + TERM)).length, 1)
+      const effects = update([{ ...GRANT, number: 2 }], 1_000 + TERM)
+      assert.deepEqual([endsOf(effects), asksOf(effects).length], [[], 1])
     })
 
-    it('ignores unsolicited grants and grants from other nodes', () => {
-      const { grant } = ofAnother()
-      assert.deepEqual(grant('c', 1_000, 1_100), [])
-      assert.deepEqual(grant('b', 999, 1_100), [])
+    it('ignores grants from other nodes, from other sessions and after a lost frame', () => {
+      for (const changes of [{ from: 'c' }, { session: 1 }, { seq: 3 }])
+        assert.deepEqual(endsOf(ofAnother().update([GRANT], 1_100, changes)), [])
     })
 
-    it('spends a grant that crosses the repetition of its ask', () => {
-      const { tell, grant } = ofAnother()
-      tell({ kind: 'tick' }, 1_500)
-      const [end, cancel] = grant('b', 1_000, 1_501, 2)
-      assert.deepEqual(end, { kind: 'end', ticket: 1, granted: true, remaining: 1 })
-      assert.ok(cancel?.kind === 'send' && cancel.message.kind === 'ask' && cancel.message.needs.length === 0)
+    it('refuses a request behind a waiting one only once the owner has lacked the tokens', () => {
+      const { update, acquire } = ofAnother()
+      assert.deepEqual(endsOf(acquire(2, 1, false, 1_001)), [])
+      const effects = update([{ ...GRANT, tokens: 0 }], 1_100)
+      assert.deepEqual([endsOf(effects), asksOf(effects)[0]?.patient], [[[2, false, 1]], true])
+      assert.deepEqual(endsOf(acquire(3, 1, false, 1_101)), [[3, false, 1]])
     })
 
-    it('serves a waiter behind a non-waiting request after it has taken over from the owner', () => {
-      const { tell } = ofAnother()
-      tell({ kind: 'settle' }, 1_010)
-      tell({ kind: 'cancel', ticket: 1, key: '' }, 1_050)
-      tell({ kind: 'acquire', ticket: 2, key: '', tokens: 1, wait: false }, 1_100)
-      tell({ kind: 'acquire', ticket: 3, key: '', tokens: 1, wait: true }, 1_100)
-      const effects = [...tell({ kind: 'gone', peer: 'b', left: false }, 1_200), ...tell({ kind: 'tick' }, 1_700)]
-      const ends = effects.flatMap((effect) => (effect.kind === 'end' ? [[effect.ticket, effect.granted]] : []))
-      assert.deepEqual(ends, [
-        [2, false],
-        [3, true]
+    it('answers its requests from its own share after it has taken over from a silent owner', () => {
+      const { tell, acquire } = ofAnother()
+      acquire(2, 1, false, 1_100)
+      assert.deepEqual(endsOf(tell({ kind: 'tick' }, 5_000)), [])
+      assert.deepEqual(endsOf(tell({ kind: 'gone', peer: 'a', left: false }, 6_000)), [
+        [1, true, 3],
+        [2, true, 2]
       ])
     })
 
-    it('limits the number of waiters', () => {
-      const { tell } = ofAnother()
-      const kinds = [2, 3, 4].map(
-        (ticket) => tell({ kind: 'acquire', ticket, key: '', tokens: 1, wait: true }, 1_100)[0]
-      )
-      assert.deepEqual(kinds, [undefined, undefined, { kind: 'full', ticket: 4 }])
-    })
-
-    it('refuses non-waiting requests and retries waiting ones if the owner is silent', () => {
-      const { tell } = ofAnother()
-      tell({ kind: 'cancel', ticket: 1, key: '' }, 1_050)
-      tell({ kind: 'acquire', ticket: 2, key: '', tokens: 1, wait: false }, 1_100)
-      tell({ kind: 'acquire', ticket: 3, key: '', tokens: 1, wait: true }, 1_100)
-      const [end, asked] = tell({ kind: 'tick' }, 1_600)
-      assert.deepEqual(end, { kind: 'end', ticket: 2, granted: false, remaining: 0 })
-      assert.ok(asked?.kind === 'send' && asked.message.kind === 'ask' && asked.message.patient)
+    it('limits the number of waiters for each key', () => {
+      const { acquire } = ofAnother()
+      const effects = [2, 3, 4].flatMap((ticket) => acquire(ticket, 1, true, 1_100))
+      assert.deepEqual(effects, [{ kind: 'full', ticket: 4, of: 'waiting' }])
+      assert.equal(asksOf(acquire(5, 1, true, 1_100, 'other')).length, 1)
     })
   })
 })

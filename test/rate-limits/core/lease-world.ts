@@ -1,4 +1,3 @@
-import { PROMISE } from '../../../protocols/rate-limits/constants.ts'
 import { DeadlineHeap, type Due } from '../../../src/base/core/collections/deadline-heap.ts'
 import type { RateDefinition } from '../../../src/base/core/flow/token-bucket.ts'
 import { LeaseBucket } from '../../../src/rate-limits/core/lease-bucket.ts'
@@ -12,9 +11,9 @@ export interface Node {
   drift: number
   life: number
   up: boolean
+  leaving: boolean
   settled: boolean
-  among: number | undefined
-  announced: Pick<Participation, 'reserved' | 'reach'>
+  announced: Pick<Participation, 'reserved'>
   /** The peers that it considers alive. */
   view: Set<string>
   /** The time on its own clock for which a tick is scheduled. */
@@ -37,24 +36,28 @@ export class LeaseWorld {
   readonly nodes: Node[] = []
   readonly ended: Ended[] = []
   full = 0
+  /** The crashes that took the last copy of the buckets on their side of a partition. */
+  resets = 0
   readonly #random: () => number
   readonly #definition: RateDefinition
   readonly #events = new DeadlineHeap<Due & { run: () => void }>()
   readonly #requests = new Map<number, { key: string; tokens: number }>()
   readonly #parted = new Map<string, number>()
+  /** When the latest frame of each link arrives. Links keep their frames in order. */
+  readonly #arrivals = new Map<string, number>()
   #ticket = 0
   loss = 0
-  /** One in this many messages is delayed by a stalled link. */
-  late = 0.02
+  /** The fraction of frames that stall their link. */
+  late = 0.002
   /** The failure detection time in ms. */
   detection = 8_000
 
   constructor(random: () => number, definition: RateDefinition, count: number) {
     this.#random = random
     this.#definition = definition
-    for (let i = 0; i < count; i++) this.nodes.push(this.#born(`node-${i}`, 0))
+    for (let i = 0; i < count; i++) this.nodes.push(this.#born(`node-${i}`, 1))
     for (const node of this.nodes) for (const other of this.nodes) if (other !== node) this.#meet(node, other, 400)
-    for (const node of this.nodes) this.after(this.between(500, 800) + PROMISE, () => this.#settle(node, 0))
+    for (const node of this.nodes) this.after(this.between(500, 800), () => this.#settle(node, 1))
   }
 
   between(least: number, most: number): number {
@@ -75,16 +78,6 @@ export class LeaseWorld {
       next.run()
     }
     this.now = until
-  }
-
-  /** The sum of all nodes' shares. */
-  get share(): number {
-    let share = 0
-    for (const node of this.nodes) {
-      this.#handle(node, { kind: 'tick' })
-      if (node.up) share += node.machine.share
-    }
-    return share
   }
 
   acquire(node: Node, key: string, tokens: number, wait: boolean): number {
@@ -120,6 +113,7 @@ export class LeaseWorld {
 
   /** Crashes a node. */
   crash(node: Node): void {
+    if (!this.nodes.some((other) => other !== node && this.#hears(node, other) && other.machine.isReady)) this.resets++
     node.up = false
     for (const other of this.nodes) {
       if (other !== node)
@@ -127,8 +121,13 @@ export class LeaseWorld {
     }
   }
 
-  /** Leaves gracefully, which ends the node's pledges. */
+  /** Leaves gracefully, once the node has handed its buckets over. */
   leave(node: Node): void {
+    node.leaving = true
+    this.#handle(node, { kind: 'leave' })
+  }
+
+  #left(node: Node): void {
     node.up = false
     for (const other of this.nodes) {
       if (other !== node) this.after(this.between(0, 500), () => !node.up && this.#lose(other, node.peer, true))
@@ -136,22 +135,22 @@ export class LeaseWorld {
   }
 
   restart(node: Node): void {
-    Object.assign(node, this.#born(node.peer, node.life + 1))
+    Object.assign(node, this.#born(node.peer, Math.max(node.life + 1, Math.floor(this.now))))
     const { life } = node
     for (const other of this.nodes) {
       if (other === node || !this.#hears(node, other)) continue
       this.#meet(node, other, 400)
       this.#meet(other, node, 400)
     }
-    this.after(500 + PROMISE * 1.01, () => this.#settle(node, life))
+    this.after(500, () => this.#settle(node, life))
   }
 
   #born(peer: string, life: number): Node {
     const offset = Math.floor(this.between(0, 1e9))
     const drift = this.between(-DRIFT, DRIFT)
-    const options = { self: peer, life, id: 'limit', definition: this.#definition, shared: true }
+    const options = { self: peer, life, id: 'limit', definition: this.#definition }
     const machine = new LeaseBucket(
-      { ...options, keys: 100, waiting: 1_000, forgetAfter: 600_000 },
+      { ...options, keys: 100, waiting: 1_000, waitingPerKey: 1_000, forgetAfter: 600_000 },
       offset + this.now * (1 + drift)
     )
     return {
@@ -162,7 +161,7 @@ export class LeaseWorld {
       life,
       up: true,
       settled: false,
-      among: undefined,
+      leaving: false,
       announced: {},
       view: new Set(),
       timerAt: undefined
@@ -177,7 +176,7 @@ export class LeaseWorld {
     this.after(this.between(0, within), () => {
       if (!this.#hears(node, other)) return
       node.view.add(other.peer)
-      this.#handle(node, { kind: 'sharer', peer: other.peer, life: other.life, among: other.among, ...other.announced })
+      this.#handle(node, { kind: 'sharer', peer: other.peer, life: other.life, since: other.life, ...other.announced })
     })
   }
 
@@ -198,6 +197,7 @@ export class LeaseWorld {
     const { machine, life } = node
     machine.handle(input, node.offset + this.now * (1 + node.drift), effects)
     for (const effect of effects) this.#apply(node, effect)
+    if (node.leaving && machine.isHandedOver) this.#left(node)
     const { wakeAt } = machine
     if (wakeAt === Number.POSITIVE_INFINITY || wakeAt === node.timerAt) return
     node.timerAt = wakeAt
@@ -211,9 +211,8 @@ export class LeaseWorld {
 
   #apply(node: Node, effect: LeaseEffect): void {
     if (effect.kind === 'full') this.full++
-    if (effect.kind === 'pledged' || effect.kind === 'announce') {
-      if (effect.kind === 'pledged') node.among = effect.among
-      else node.announced = { reserved: effect.reserved, reach: effect.reach }
+    if (effect.kind === 'announce') {
+      node.announced = { reserved: effect.reserved }
       for (const other of this.nodes) if (other.view.has(node.peer)) this.#meet(other, node, 100)
     }
     if (effect.kind === 'end') {
@@ -224,7 +223,10 @@ export class LeaseWorld {
     const to = this.nodes.find(({ peer }) => peer === effect.to)!
     const delay = this.#random() < this.late ? this.between(0, 6_000) : this.between(0.1, 60)
     const { life } = to
-    this.after(delay, () => {
+    const link = `${node.peer} ${to.peer}`
+    const at = Math.max(this.now + delay, (this.#arrivals.get(link) ?? 0) + 1e-3)
+    this.#arrivals.set(link, at)
+    this.after(at - this.now, () => {
       if (this.#hears(node, to) && to.life === life) {
         this.#handle(to, { kind: 'message', from: node.peer, message: effect.message })
       }
