@@ -12,7 +12,8 @@ const KINDS = {
   'map-compare': FRAME.mapCompare,
   'map-digest': FRAME.mapDigest,
   'map-changes': FRAME.mapChanges,
-  'map-census': FRAME.mapCensus
+  'map-census': FRAME.mapCensus,
+  'map-confirm': FRAME.mapConfirm
 }
 
 const frames = frameCodecOf('gossip', KINDS, { ...FRAMES, ...MAP_FRAMES })

@@ -31,7 +31,7 @@ export const MAP_TOPIC = '>'
 /** Hash buckets that replicas of a map compare separately. */
 export const BUCKETS = 256
 export const MAX_MAP_NAME_BYTES = 256
-/** Prefix of the membership entry that announces an open map. */
+/** Prefix of the membership entry that announces a replica. */
 export const ENTRY_PREFIX = 'gossip-map/'
 /** Key and encoded value limits, chosen so that one write fits a rumour. */
 export const MAX_KEY_BYTES = 1_024
@@ -41,8 +41,10 @@ export const MAX_KEYS = 65_536
 export const MAX_MAP_BYTES = 64 * 2 ** 20
 /** Maximum concurrent writes kept for one key. */
 export const MAX_SIBLINGS = 256
-/** Maximum writer incarnations tracked per map. */
-export const MAX_WRITERS = 4_096
+/** The most writers whose dots a replica tracks one by one. The floor of the causal context covers the older ones. */
+export const MAX_WRITERS = 65_536
+/** The most writers that one list in a frame names. */
+export const MAX_NAMED_WRITERS = 4_096
 /** Maximum sequence ranges per writer. Equals the key limit. */
 export const MAX_GAPS = 65_536
 
@@ -59,5 +61,7 @@ export const FRAME = {
   /** Part of a map. Counted. */
   mapChanges: 0x15,
   /** All live dots of some buckets. Counted, so that it cannot overtake the changes. */
-  mapCensus: 0x16
+  mapCensus: 0x16,
+  /** The sender has merged a version of the receiver's map. */
+  mapConfirm: 0x17
 } as const

@@ -2,10 +2,11 @@
 
 import { codecOf } from '../envelope/control/field-codecs.ts'
 import * as f from '../envelope/control/fields.ts'
-import { BUCKETS, MAX_GAPS, MAX_KEY_BYTES, MAX_KEYS, MAX_VALUE_BYTES, MAX_WRITERS } from './constants.ts'
-import { type Cell, type Dot, MAP_NAME, type MapCensus, type MapChange, SEEN, WRITER } from './messages.ts'
+import { BUCKETS, MAX_GAPS, MAX_KEY_BYTES, MAX_KEYS, MAX_NAMED_WRITERS, MAX_VALUE_BYTES } from './constants.ts'
+import { type Cell, type Dot, EXTENTS, MAP_NAME, type MapCensus, type MapChange, SEEN, WRITER } from './messages.ts'
 
-const WRITERS = f.list(WRITER, MAX_WRITERS)
+/** A census ends with the bucket that reaches `MAX_NAMED_WRITERS`. */
+const WRITERS = f.list(WRITER, 2 * MAX_NAMED_WRITERS)
 /** The index of a writer and a sequence number, for each dot. */
 const DOTS = f.list(f.count, 2 * MAX_GAPS)
 /** The value is a copy, so that it does not retain the frame. */
@@ -63,7 +64,17 @@ export const decodeChanges = changeLists.decode as (bytes: Uint8Array) => MapCha
 /** A replica stores its causal context in this form. */
 export const { encode: encodeSeen, decode: decodeSeen } = codecOf('causal context', SEEN)
 
-const CENSUS = f.struct({ map: MAP_NAME, whole: f.flag, seen: SEEN, names: WRITERS, buckets: CENSUS_BUCKETS })
+const CENSUS = f.struct({
+  map: MAP_NAME,
+  token: f.count,
+  version: f.count,
+  ready: f.flag,
+  extent: f.indexed(EXTENTS),
+  floor: f.count,
+  seen: SEEN,
+  names: WRITERS,
+  buckets: CENSUS_BUCKETS
+})
 
 export const MAP_FRAMES = {
   'map-changes': f.struct({ map: MAP_NAME, changes: f.convert(f.bytes(), changeLists) }),

@@ -7,9 +7,9 @@ import {
   MAX_GAPS,
   MAX_LIVES,
   MAX_MAP_NAME_BYTES,
+  MAX_NAMED_WRITERS,
   MAX_PEER_BYTES,
-  MAX_RANGES,
-  MAX_WRITERS
+  MAX_RANGES
 } from './constants.ts'
 
 /** Ascending, non-adjacent ranges of positive integers: first, last, first, last … */
@@ -81,11 +81,11 @@ export interface MapChange {
 }
 
 export const MAP_NAME = f.text(MAX_MAP_NAME_BYTES)
-/** A writer id is `<PeerId>/<incarnation>`. */
-export const WRITER = f.text(MAX_PEER_BYTES + 16)
-export const SEEN = f.list(f.tuple(WRITER, ranges(MAX_GAPS)), MAX_WRITERS)
+/** A writer id is `<PeerId>/<incarnation>/<generation>`. Stored ids may lack the generation, which is then 0. */
+export const WRITER = f.text(MAX_PEER_BYTES + 34)
+export const SEEN = f.list(f.tuple(WRITER, ranges(MAX_GAPS)), MAX_NAMED_WRITERS)
 
-/** The causal context: all writes seen by a replica, including superseded ones, as ranges per writer. */
+/** Rows of a causal context: the writes seen by a replica, including superseded ones, as ranges per writer. */
 export type Seen = f.Infer<typeof SEEN>
 
 /** `map-codec.ts` has the frames that number their writers. */
@@ -98,14 +98,22 @@ export const FRAMES = {
     reply: f.flag,
     lives: f.array(LIFE_DIGEST, MAX_LIVES)
   }),
-  'map-compare': f.struct({ map: MAP_NAME, sum: f.count }),
+  /** `version` asks for a confirmation unless it is 0. */
+  'map-compare': f.struct({ map: MAP_NAME, sum: f.count, version: f.count }),
   'map-digest': f.struct({
     map: MAP_NAME,
     reply: f.flag,
-    /** A fingerprint of each bucket. */
+    /** The census repeats it. */
+    token: f.count,
+    /** A fingerprint of each bucket of keys. */
     sums: f.list(f.count, BUCKETS, BUCKETS),
-    seen: SEEN
-  })
+    floor: f.count,
+    /** Some rows of the causal context. */
+    seen: SEEN,
+    /** Fingerprints of the other rows: one for all of them, or one for each bucket of writers. */
+    rest: f.refine(f.list(f.count, BUCKETS), `1 or ${BUCKETS} sums`, ({ length }) => length === 1 || length === BUCKETS)
+  }),
+  'map-confirm': f.struct({ map: MAP_NAME, version: f.count })
 }
 
 type Frame = f.Tagged<'kind', typeof FRAMES>
@@ -113,6 +121,13 @@ export type Compare = Extract<Frame, { kind: 'compare' }>
 export type Digest = Extract<Frame, { kind: 'digest' }>
 export type MapCompare = Extract<Frame, { kind: 'map-compare' }>
 export type MapDigest = Extract<Frame, { kind: 'map-digest' }>
+type MapConfirm = Extract<Frame, { kind: 'map-confirm' }>
+
+/**
+ * How much of the difference an answer covers: nothing, because the digest lacked detail; some buckets of keys; all
+ * of them; or all of them and all rows of the causal context.
+ */
+export const EXTENTS = ['none', 'some-keys', 'all-keys', 'whole'] as const
 
 export interface MapChanges {
   kind: 'map-changes'
@@ -124,12 +139,19 @@ export interface MapChanges {
 export interface MapCensus {
   kind: 'map-census'
   map: string
+  /** The token of the digest. */
+  token: number
+  /** Asks for a confirmation unless it is 0. */
+  version: number
+  /** Whether the sender's replica is ready. */
+  ready: boolean
+  floor: number
   seen: Seen
   buckets: readonly { readonly bucket: number; readonly dots: readonly Dot[] }[]
-  /** True if all differing buckets were covered. Otherwise the receiver must ask again. */
-  whole: boolean
+  /** The receiver must ask again unless it is `whole`. */
+  extent: (typeof EXTENTS)[number]
 }
 
 export type RumourMessage = Compare | Digest | Relayed
-export type MapMessage = MapCompare | MapDigest | MapChanges | MapCensus
+export type MapMessage = MapCompare | MapDigest | MapChanges | MapCensus | MapConfirm
 export type GossipMessage = RumourMessage | MapMessage

@@ -6,19 +6,20 @@ import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../protocols/gossip/constants
 import type { Cell } from '../../protocols/gossip/messages.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { unpooled } from '../base/unpooled.ts'
-import type { SharedMap } from './shared-map.ts'
+import type { Opening, SharedMap } from './shared-map.ts'
 import type { GossipMap, GossipMapChange, GossipSet, GossipSetChange, Replicated } from './types.ts'
 
 /** What the public map and set share. */
 abstract class Collection implements Replicated {
   readonly name: string
   protected readonly map: SharedMap
-  readonly #flushed: () => Promise<void>
+  /** Ends when the map is closed. The same replica may be opened again later. */
+  protected readonly opening: Opening
 
-  constructor(name: string, map: SharedMap, flushed = (): Promise<void> => map.save(true)) {
+  constructor(name: string, map: SharedMap) {
     this.name = name
     this.map = map
-    this.#flushed = flushed
+    this.opening = map.opening
   }
 
   get ready(): Promise<void> {
@@ -26,46 +27,49 @@ abstract class Collection implements Replicated {
   }
 
   get size(): number {
-    return this.map.state.size
+    return this.map.read().size
   }
 
   flush(): Promise<void> {
-    return this.#flushed()
+    return this.map.flush()
   }
 
   close(): void {
-    this.map.close()
+    this.map.close(this.opening)
+  }
+
+  protected write(key: string, value: Uint8Array | undefined): boolean {
+    return this.map.write(key, value, this.opening)
   }
 }
 
 /** The public `GossipMap`. Values are stored as MessagePack, so each read returns a copy. */
 export class LastWriterWinsMap<V> extends Collection implements GossipMap<V> {
   get(key: string): V | undefined {
-    return valueIn(this.map.state.get(key))
+    return valueIn(this.map.read().get(key))
   }
 
   has(key: string): boolean {
-    return this.map.state.get(key) !== undefined
+    return this.map.read().get(key) !== undefined
   }
 
   set(key: string, value: V): void {
-    const isKey = typeof key === 'string' && key !== '' && key.isWellFormed() && Buffer.byteLength(key) <= MAX_KEY_BYTES
-    if (!isKey) throw invalidOption('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
+    if (!isKey(key)) throw invalidOption('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
     if (value === undefined) throw invalidOption('value', 'defined. To remove a key, use delete().')
     const bytes = pack(value, '$')
     if (bytes.length > MAX_VALUE_BYTES) {
       const text = `The value has ${bytes.length} bytes; the limit is ${MAX_VALUE_BYTES}.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text, { details: { key } })
     }
-    this.map.write(key, unpooled(bytes))
+    this.write(key, unpooled(bytes))
   }
 
   delete(key: string): boolean {
-    return this.map.write(key, undefined)
+    return isKey(key) && this.write(key, undefined)
   }
 
   *entries(): IterableIterator<[key: string, value: V]> {
-    for (const cell of this.map.state.cells()) yield [cell.key, valueIn<V>(cell)!]
+    for (const cell of this.map.read().cells()) yield [cell.key, valueIn<V>(cell)!]
   }
 
   [Symbol.iterator](): IterableIterator<[key: string, value: V]> {
@@ -76,8 +80,12 @@ export class LastWriterWinsMap<V> extends Collection implements GossipMap<V> {
     const view = (key: string, cell: Cell | undefined): GossipMapChange<V> => {
       return { key, value: valueIn(cell), origin: cell && originOf(cell) }
     }
-    return this.map.watch(view, signal)
+    return this.map.watch(view, signal, this.opening)
   }
+}
+
+function isKey(key: string): boolean {
+  return typeof key === 'string' && key !== '' && key.isWellFormed() && Buffer.byteLength(key) <= MAX_KEY_BYTES
 }
 
 function valueIn<V>(cell: Cell | undefined): V | undefined {
@@ -94,7 +102,7 @@ const PRESENT = new Uint8Array(0)
 /** The public `GossipSet`: a replicated map whose keys are the elements, encoded as base64url MessagePack. */
 export class ObservedRemoveSet<T> extends Collection implements GossipSet<T> {
   has(value: T): boolean {
-    return this.map.state.get(keyOf(value)) !== undefined
+    return this.map.read().get(keyOf(value)) !== undefined
   }
 
   add(value: T): void {
@@ -105,15 +113,15 @@ export class ObservedRemoveSet<T> extends Collection implements GossipSet<T> {
         `The set element exceeds the limit of ${(MAX_KEY_BYTES * 3) / 4} bytes.`
       )
     }
-    this.map.write(key, PRESENT)
+    this.write(key, PRESENT)
   }
 
   delete(value: T): boolean {
-    return this.map.write(keyOf(value), undefined)
+    return this.write(keyOf(value), undefined)
   }
 
   *values(): IterableIterator<T> {
-    for (const { key } of this.map.state.cells()) yield elementOf(key)
+    for (const { key } of this.map.read().cells()) yield elementOf(key)
   }
 
   [Symbol.iterator](): IterableIterator<T> {
@@ -121,7 +129,11 @@ export class ObservedRemoveSet<T> extends Collection implements GossipSet<T> {
   }
 
   watch({ signal }: { signal?: AbortSignal } = {}): AsyncIterableIterator<GossipSetChange<T>> {
-    return this.map.watch((key, cell) => ({ value: elementOf<T>(key), present: cell !== undefined }), signal)
+    return this.map.watch(
+      (key, cell) => ({ value: elementOf<T>(key), present: cell !== undefined }),
+      signal,
+      this.opening
+    )
   }
 }
 

@@ -1,100 +1,124 @@
 /** Persists a durable gossip map. */
 
+import { codecOf } from '../../protocols/envelope/control/field-codecs.ts'
+import * as f from '../../protocols/envelope/control/fields.ts'
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../protocols/gossip/map-codec.ts'
 import type { Change } from '../base/core/change.ts'
 import type { Store } from '../storage/types.ts'
 import type { ObservedRemoveMap } from './core/observed-remove-map.ts'
 
-/** Forces a sync after this many keys. Otherwise the set would grow forever on a node that only reads. */
-const MAX_UNSYNCED_KEYS = 4_096
+const PREFIX = 'gossip/'
+const marks = codecOf('marks of a map', f.struct({ floor: f.count, sharedUntil: f.count }))
 
-/** Stores one record of live cells per key and one of seen ranges per writer. Both are updated atomically. */
+/** The IDs of the maps that have records. */
+export function storedMaps(store: Store): string[] {
+  const names = new Set(store.keys(PREFIX).map((key) => key.slice(PREFIX.length, key.indexOf('/', PREFIX.length))))
+  return Array.from(names, decodeURIComponent)
+}
+
+/**
+ * Stores one record of live cells per key, one of seen ranges per writer, and one with the floor and `sharedUntil`, the
+ * time up to which a peer has had this node's writes. All are updated atomically. Call `save` only after `load`, or it
+ * replaces records that were never read.
+ */
 export class MapStore {
+  isLoaded = false
   readonly #store: Store
   readonly #prefix: string
   readonly #map: ObservedRemoveMap
-  /** `#dirty` keys await a write, and `#written` keys await a sync. */
-  readonly #dirty = new Set<string>()
-  readonly #written = new Set<string>()
-  /** The seen ranges last written for each writer. */
-  #seen = new Map<string, readonly number[]>()
-  #isLoading = false
-  #failed = false
+  /** The keys and writers whose records await a write. */
+  readonly #keys = new Set<string>()
+  readonly #writers = new Set<string>()
+  /** As last written. Undefined before the first write and after a failed one. */
+  #marks: { floor: number; sharedUntil: number } | undefined
+  #isMerging = false
+  #synced: Promise<void> = Promise.resolve()
+  #hasFailed = false
 
+  /** What the map already holds is written by the first `save`. */
   constructor(store: Store, id: string, map: ObservedRemoveMap) {
     this.#store = store
     // Escape slashes so that one map's prefix cannot contain another's.
-    this.#prefix = `gossip/${encodeURIComponent(id)}/`
+    this.#prefix = `${PREFIX}${encodeURIComponent(id)}/`
     this.#map = map
+    for (const { key } of map.cells()) this.#keys.add(key)
+    for (const writer of map.context.writers()) this.#writers.add(writer)
+    map.context.onChange = (writer) => {
+      if (!this.#isMerging) this.#writers.add(writer)
+    }
   }
 
-  /** True from a failed write until the next `save`. */
-  get failed(): boolean {
-    return this.#failed
+  /** False before the load, and from a failed write until a successful one. */
+  get isWorking(): boolean {
+    return this.isLoaded && !this.#hasFailed
   }
 
   touch(key: string): void {
-    if (!this.#isLoading) this.#dirty.add(key)
+    if (!this.#isMerging) this.#keys.add(key)
   }
 
-  /** Merges the stored state. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
-  async load(): Promise<void> {
+  /** Merges the stored state, and resolves to the stored `sharedUntil`. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
+  async load(): Promise<number | undefined> {
+    const { context } = this.#map
     for await (const [, value] of this.#store.entries(`${this.#prefix}key/`)) {
       const changes = decodeChanges(value)
-      this.#isLoading = true
-      for (const change of changes) this.#map.join(change)
-      this.#isLoading = false
+      this.#merge(() => {
+        for (const change of changes) this.#map.join(change)
+      })
     }
     for await (const [, value] of this.#store.entries(`${this.#prefix}seen/`)) {
       const seen = decodeSeen(value)
-      this.#map.restore(seen)
-      for (const [writer, ranges] of seen) this.#seen.set(writer, ranges)
+      this.#merge(() => context.merge(seen, 0))
+    }
+    const record = await this.#store.get(`${this.#prefix}marks`)
+    this.#marks = record && marks.decode(record)
+    context.merge([], this.#marks?.floor ?? 0)
+    this.isLoaded = true
+    return this.#marks?.sharedUntil
+  }
+
+  #merge(apply: () => void): void {
+    this.#isMerging = true
+    apply()
+    this.#isMerging = false
+  }
+
+  /** Resolves once all changes are on disk. After `ERR_STORAGE` the next call retries them. */
+  save(sharedUntil: number): Promise<void> {
+    const [keys, writers] = [[...this.#keys], [...this.#writers]]
+    const changes = [...keys.map((key) => this.#cellsOf(key)), ...writers.map((writer) => this.#rowOf(writer))]
+    const { floor } = this.#map.context
+    if (this.#marks?.floor !== floor || this.#marks.sharedUntil !== sharedUntil) {
+      this.#marks = { floor, sharedUntil }
+      changes.push({ key: `${this.#prefix}marks`, value: marks.encode(this.#marks) })
+    }
+    if (changes.length === 0) return this.#synced
+    this.#keys.clear()
+    this.#writers.clear()
+    this.#synced = this.#write(changes, keys, writers)
+    return this.#synced
+  }
+
+  async #write(changes: readonly Change[], keys: readonly string[], writers: readonly string[]): Promise<void> {
+    try {
+      await this.#store.write(changes)
+      this.#hasFailed = false
+    } catch (error) {
+      this.#hasFailed = true
+      this.#marks = undefined
+      for (const key of keys) this.#keys.add(key)
+      for (const writer of writers) this.#writers.add(writer)
+      throw error
     }
   }
 
-  /**
-   * With `now`, resolves once the changes are on disk. Otherwise they join the node's next write, which suffices for
-   * remote changes. After `ERR_STORAGE` the next call retries them.
-   */
-  async save(now: boolean): Promise<void> {
-    this.#failed = false
-    if (this.#dirty.size > 0) {
-      const keys = [...this.#dirty]
-      const changes = keys.map((key) => ({ key: `${this.#prefix}key/${key}`, value: this.#record(key) }))
-      // The failing write may be another component's, in which case no `sync` of this map rejects.
-      this.#store.writeLater([...changes, ...this.#takeSeen()], undefined, () => this.#lost(keys))
-      for (const key of keys) this.#written.add(key)
-      this.#dirty.clear()
-    }
-    if (!now && this.#written.size < MAX_UNSYNCED_KEYS) return
-    this.#written.clear()
-    await this.#store.sync()
+  #cellsOf(key: string): Change {
+    const changes = this.#map.liveWrites(key).map((cell) => ({ key, cell, over: [] }))
+    return { key: `${this.#prefix}key/${key}`, value: changes.length === 0 ? undefined : encodeChanges(changes) }
   }
 
-  #lost(keys: readonly string[]): void {
-    this.#failed = true
-    for (const key of keys) this.#dirty.add(key)
-    for (const writer of this.#seen.keys()) this.#seen.set(writer, [])
-  }
-
-  /** Returns only the changed ranges, since most writers of an old map are inactive. */
-  #takeSeen(): Change[] {
-    const [former, seen] = [this.#seen, new Map(this.#map.seen())]
-    this.#seen = seen
-    const changes: Change[] = []
-    for (const [writer, ranges] of seen) {
-      if (former.get(writer) !== ranges) changes.push(this.#seenBy(writer, encodeSeen([[writer, ranges]])))
-    }
-    for (const writer of former.keys()) if (!seen.has(writer)) changes.push(this.#seenBy(writer, undefined))
-    return changes
-  }
-
-  #seenBy(writer: string, value: Uint8Array | undefined): Change {
-    return { key: `${this.#prefix}seen/${writer}`, value }
-  }
-
-  #record(key: string): Uint8Array | undefined {
-    const cells = this.#map.liveWrites(key)
-    return cells.length === 0 ? undefined : encodeChanges(cells.map((cell) => ({ key, cell, over: [] })))
+  #rowOf(writer: string): Change {
+    const ranges = this.#map.context.rangesOf(writer)
+    return { key: `${this.#prefix}seen/${writer}`, value: ranges && encodeSeen([[writer, ranges]]) }
   }
 }

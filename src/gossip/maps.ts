@@ -9,8 +9,11 @@ import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { elementOf } from './collections.ts'
 import type { ReceivedRumour } from './listeners.ts'
+import { MapHolders } from './map-holders.ts'
+import { storedMaps } from './map-store.ts'
+import { MapSync } from './map-sync.ts'
 import { randomIncarnation } from './outbox.ts'
-import { FETCH_TIMEOUT_MS, type GossipSender } from './sender.ts'
+import type { GossipSender } from './sender.ts'
 import { SharedMap } from './shared-map.ts'
 import type { GossipComponents, MapKind } from './types.ts'
 
@@ -23,7 +26,7 @@ export interface MapsComponents extends GossipComponents {
   opened(): void
 }
 
-/** Each open map takes one entry in the membership view. */
+/** Each open or stored map takes one entry in the membership view. */
 const MAX_MAPS = 1_000
 /** TTL and fanout of change rumours. After they expire, map anti-entropy repairs any loss. */
 const CHANGES_TTL_MS = 10_000
@@ -31,66 +34,105 @@ const CHANGES_FANOUT = 3
 /** The maximum size of the changes in one rumour. */
 const CHANGES_BYTES = 48 * 1_024
 
-/** The fraction of rounds that may open a new connection, divided by the number of replicas among the neighbours. */
-const DIAL_PROBABILITY = 0.1
-
-/** Changes spread as rumours, and the nodes that have a map open also compare their replicas periodically. */
+/**
+ * The table of replicas in memory. It holds the open maps, the closed ones that are still being handed over, and the
+ * stored ones that a peer has asked for. Changes spread as rumours, and each replica has a `MapSync` for the rest.
+ */
 export class Maps {
   readonly #c: MapsComponents
-  readonly #open = new Map<string, SharedMap>()
-  readonly #stopped = new AbortController()
+  readonly #holders: MapHolders
+  readonly #replicas = new Map<string, MapSync>()
+  /** The maps that this node announces even while they are not in memory. */
+  readonly #stored = new Set<string>()
   /** Maps to flush at the end of the event-loop iteration. */
   readonly #changed = new Set<SharedMap>()
   #flushing: Promise<void> = Promise.resolve()
   #round: Timer | undefined
+  #isDraining = false
+  #isStopped = false
 
   constructor(components: MapsComponents) {
     this.#c = components
+    this.#holders = new MapHolders({ ...components, admits: (peer, id) => components.admits(peer, mapName(id)) })
   }
 
   get size(): number {
-    return this.#open.size
+    return this.#replicas.size
+  }
+
+  /** Announces the stored maps, so that no peer takes one for new before this node's program has opened it. */
+  start(): void {
+    for (const id of storedMaps(this.#c.store())) this.#announceStored(id)
   }
 
   /**
-   * Returns the existing replica if the map is open. Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR`, `ERR_LIMIT` or
-   * `ERR_CONFIG`.
+   * Returns the existing replica if the map is open. A map is durable by default if the node has a disk. Throws
+   * `ERR_STOPPED`, `ERR_NO_DATA_DIR`, `ERR_LIMIT` or `ERR_CONFIG`.
    */
-  open(id: string, durable: boolean = false): SharedMap {
-    this.#stopped.signal.throwIfAborted()
-    const known = this.#open.get(id)
-    if (known !== undefined) {
-      if (known.durable || !durable) return known
+  open(id: string, durable?: boolean): SharedMap {
+    if (this.#isStopped) throw new MeshError('ERR_STOPPED', 'Gossip has stopped.')
+    const known = this.#replicas.get(id)
+    if (known?.map.isOpen) {
+      if (known.map.durable || !durable) return known.map
       throw new MeshError('ERR_CONFIG', `Map "${id}" is already open without "durable". Close it first.`, {
         details: { key: 'durable' }
       })
     }
-    const { host, store, clock, rng } = this.#c
-    if (durable && !store().durable)
+    const store = this.#c.store()
+    if (durable && !store.durable)
       throw new MeshError('ERR_NO_DATA_DIR', `Map "${id}" is durable, so the node needs a dataDir.`)
-    if (this.#open.size >= MAX_MAPS)
+    if (known === undefined) this.#checkCount()
+    // A map that is opened in memory must not write to the stored copy that a peer has had loaded.
+    const sync = known === undefined || (durable === false && known.map.durable) ? this.#add(id) : known
+    if (durable ?? store.durable) sync.map.persist(store)
+    sync.open()
+    this.#c.opened()
+    return sync.map
+  }
+
+  #checkCount(): void {
+    if (this.#replicas.size < MAX_MAPS) return
+    const open = [...this.#replicas.values()].filter(({ map }) => map.isOpen).length
+    if (open >= MAX_MAPS)
       throw new MeshError('ERR_LIMIT', `A node can have at most ${MAX_MAPS} open maps. Close one first.`)
+    if (this.#replicas.size - open >= 2 * MAX_MAPS)
+      throw new MeshError(
+        'ERR_LIMIT',
+        `${2 * MAX_MAPS} closed maps still await a replica. Await flush() before close().`
+      )
+  }
+
+  #add(id: string): MapSync {
+    const { host, clock, rng, skew } = this.#c
     const map = new SharedMap(id, {
-      newWriter: () => `${host.peer}/${randomIncarnation(rng)}`,
+      peer: host.peer,
+      skew,
+      newIncarnation: () => randomIncarnation(rng),
       now: () => clock.now(),
       random: () => rng.random(),
-      store: durable ? store() : undefined,
       changed: (map) => this.#change(map),
-      closed: (map) => this.#close(map)
+      ready: () => sync.ready,
+      flush: () => sync.flush(),
+      closed: () => sync.close()
     })
-    this.#open.set(id, map)
-    this.#c.opened()
-    this.#compare()
-    map.ready = this.#join(map)
-    // Awaiting `ready` is optional.
-    map.ready.catch(() => {})
-    return map
+    const sync: MapSync = new MapSync(map, {
+      ...this.#c,
+      holders: this.#holders,
+      isDraining: () => this.#isDraining,
+      broadcasted: () => this.#flushing,
+      released: () => this.#release(map)
+    })
+    this.#replicas.get(id)?.stop()
+    this.#replicas.set(id, sync)
+    this.#scheduleRound()
+    return sync
   }
 
   /** Applies changes from a rumour. It may contain only its origin's own writes. */
   applyRumour(id: string, { origin, hops, bytes }: ReceivedRumour): void {
-    const map = this.#open.get(id)
-    if (map === undefined || hops === 0) return
+    const map = this.#replicas.get(id)?.map
+    // The fetch that follows the load brings these changes.
+    if (map === undefined || !map.isLoaded || hops === 0) return
     try {
       const changes = decodeChanges(bytes)
       checkReadable(id, changes)
@@ -104,45 +146,42 @@ export class Maps {
 
   /** Throws `ERR_MALFORMED`. */
   receive(from: string, message: MapMessage, link: Link): void {
-    const map = this.#open.get(message.map)
-    if (message.kind === 'map-changes') checkReadable(message.map, message.changes)
-    if (map !== undefined && this.#admits(from, map)) this.#send(map.receive(from, message), link)
-  }
-
-  #admits(peer: string, { id }: SharedMap): boolean {
-    return this.#c.admits(peer, mapName(id))
+    const id = message.map
+    if (message.kind === 'map-changes') checkReadable(id, message.changes)
+    if (!this.#c.admits(from, mapName(id))) return
+    const isRequest = message.kind === 'map-digest' || message.kind === 'map-compare'
+    if (isRequest && this.#stored.has(id) && !this.#replicas.has(id)) this.#add(id).map.persist(this.#c.store())
+    this.#replicas.get(id)?.receive(from, message, link)
   }
 
   /** Resolves once local writes are broadcast and durable maps are on disk. Rejects with `ERR_STORAGE`. */
   async flushed(): Promise<void> {
-    while (this.#changed.size > 0) await this.#flushing
     await this.#flushing
-    await Promise.all(Array.from(this.#open.values(), (map) => map.save(true)))
+    await Promise.all(Array.from(this.#replicas.values(), ({ map }) => map.save()))
   }
 
-  /** Announces the stored maps. */
-  start(): void {}
-
-  /** Resolves once the maps are stored or handed over. Never rejects. */
+  /** Resolves once each map is stored or handed over, or that has failed. Never rejects. */
   async drained(): Promise<void> {
-    await this.flushed().catch(() => {})
+    this.#isDraining = true
+    this.#holders.freeze()
+    await Promise.allSettled(Array.from(this.#replicas.values(), (sync) => sync.handOver()))
   }
 
   /** The number of writes that a stop would lose now. */
   get abandoned(): number {
-    return 0
+    return this.#replicas.values().reduce((sum, { abandoned }) => sum + abandoned, 0)
   }
 
   stop(): void {
-    this.#stopped.abort(new MeshError('ERR_STOPPED', 'Gossip has stopped.'))
+    this.#isStopped = true
     this.#round?.cancel()
-    for (const map of [...this.#open.values()]) map.close()
+    for (const sync of this.#replicas.values()) sync.stop()
+    this.#replicas.clear()
   }
 
   #change(map: SharedMap): void {
     if (this.#changed.size === 0) {
       this.#flushing = new Promise<void>((resolve) => this.#c.clock.endOfIteration(resolve)).then(() => this.#flush())
-      this.#flushing.catch(() => {})
     }
     this.#changed.add(map)
   }
@@ -153,7 +192,9 @@ export class Maps {
     await Promise.all(
       maps.flatMap((map) => {
         const sent = [...this.#broadcast(map)]
-        return [...sent, map.save(sent.length > 0)]
+        // Each round saves the remote changes, and retries a failed write.
+        if (sent.length > 0) map.save().catch(() => {})
+        return sent
       })
     )
   }
@@ -173,101 +214,25 @@ export class Maps {
     }
   }
 
-  async #join(map: SharedMap): Promise<void> {
-    const { signal } = this.#stopped
-    const { membership } = this.#c
-    await map.load()
-    await membership.whenJoined()
-    signal.throwIfAborted()
-    if (map.closed) return
-    await membership.announced(membership.set(ENTRY_PREFIX + map.id, true), { signal })
-    const tried = new Set<string>()
-    for (;;) {
-      const untried = this.#holders(map).filter((peer) => !tried.has(peer))
-      // A round may have begun the same transfer during the announcement.
-      const source = this.#c.sender.sourceOf(map.id)
-      const holder = untried.find((peer) => peer === source) ?? untried[0]
-      if (holder === undefined || map.closed || (await this.#fetch(map, holder))) return
-      tried.add(holder)
-    }
-  }
-
-  /** Resolves to false if the peer stops responding before the fetch completes. */
-  async #fetch(map: SharedMap, holder: string): Promise<boolean> {
-    const { clock, sender } = this.#c
-    const source = (): string | undefined => sender.sourceOf(map.id)
-    const { promise, resolve } = Promise.withResolvers<boolean>()
-    const startTimer = (): Timer =>
-      clock.after(FETCH_TIMEOUT_MS, () => {
-        if (source() === holder && !map.closed) timer = startTimer()
-        else resolve(false)
-      })
-    let timer = startTimer()
-    // Only messages from this peer extend the timeout.
-    map.onHeard = (peer, caughtUp) => {
-      if (peer !== holder) return
-      timer.cancel()
-      if (caughtUp) resolve(true)
-      else timer = startTimer()
-    }
-    if (source() !== holder) {
-      sender.abandon(map.id)
-      this.#send(map.handle({ kind: 'fetch', of: holder }))
-    }
-    const caughtUp = await promise
-    map.onHeard = () => {}
-    this.#stopped.signal.throwIfAborted()
-    return caughtUp
-  }
-
-  #holders(map: SharedMap): string[] {
-    const key = ENTRY_PREFIX + map.id
-    const members = [...this.#c.membership.members()].filter(({ entries }) => entries.has(key))
-    const peers = members.map(({ record }) => record.peer).filter((peer) => this.#admits(peer, map))
-    // Connected peers answer fastest.
-    return peers.sort((a, b) => Number(this.#c.host.isConnected(b)) - Number(this.#c.host.isConnected(a)))
-  }
-
-  #compare(): void {
+  #scheduleRound(): void {
     if (this.#round !== undefined) return
     const { clock, rng, options } = this.#c
-    const interval = options.interval * (1 - 0.2 * rng.random())
-    this.#round = clock.after(interval, () => {
+    this.#round = clock.after(options.interval * (1 - 0.2 * rng.random()), () => {
       this.#round = undefined
-      if (this.#open.size === 0) return
-      for (const map of this.#open.values()) {
-        map.retrySave()
-        this.#send(map.handle({ kind: 'round', peers: this.#partners(map) }))
-      }
-      this.#compare()
+      for (const sync of this.#replicas.values()) sync.round()
+      if (this.#replicas.size > 0) this.#scheduleRound()
     })
   }
 
-  /**
-   * Prefers replicas among the overlay's neighbours, because a round keeps any other connection from being pruned.
-   * Occasionally it allows any replica, because the replicas may not form a connected graph.
-   */
-  #partners(map: SharedMap): string[] {
-    const { host, rng, neighbours } = this.#c
-    const holders = this.#holders(map)
-    const connected = holders.filter((peer) => host.isConnected(peer))
-    const adjacent = new Set(neighbours())
-    const near = connected.some((peer) => adjacent.has(peer))
-      ? connected.filter((peer) => adjacent.has(peer))
-      : connected
-    if (near.length === holders.length) return near
-    return near.length === 0 || rng.random() < DIAL_PROBABILITY / near.length ? holders : near
+  #release({ id, isStored }: SharedMap): void {
+    this.#replicas.delete(id)
+    if (isStored || this.#stored.has(id)) this.#announceStored(id)
+    if (!this.#stored.has(id)) this.#c.membership.delete(ENTRY_PREFIX + id)
   }
 
-  #send(effects: ReturnType<SharedMap['handle']>, reply?: Link): void {
-    const sendings = effects.filter((effect) => effect.kind === 'send')
-    this.#c.sender.sendAll(sendings, reply)
-  }
-
-  #close(map: SharedMap): void {
-    this.#open.delete(map.id)
-    this.#c.sender.abandon(map.id)
-    if (!this.#stopped.signal.aborted) this.#c.membership.delete(ENTRY_PREFIX + map.id)
+  #announceStored(id: string): void {
+    if (this.#stored.size < MAX_MAPS) this.#stored.add(id)
+    if (this.#stored.has(id)) this.#c.membership.set(ENTRY_PREFIX + id, 'stored')
   }
 }
 

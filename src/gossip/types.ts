@@ -3,7 +3,7 @@
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links, WindowSizing } from '../links/types.ts'
-import type { FirstJoin, Membership } from '../membership/types.ts'
+import type { Membership } from '../membership/types.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
 import type { Store } from '../storage/types.ts'
 import type { GossipOptions } from './core/options.ts'
@@ -13,7 +13,6 @@ export interface GossipComponents {
   links: Links & Pick<WindowSizing, 'roundTripTo'>
   broadcast: Broadcast
   membership: Membership
-  firstJoin: FirstJoin
   /** The overlay's neighbours, which map rounds prefer to other connected peers. */
   neighbours: () => readonly string[]
   clock: Clock
@@ -87,14 +86,19 @@ export interface GossipMapChange<V> {
 export interface Replicated {
   readonly name: string
   /**
-   * Resolves once the stored state is loaded and another replica, if there is one, has been fetched. Reads and writes
-   * are allowed earlier. Rejects with `ERR_STOPPED` or `ERR_STORAGE`.
+   * Resolves once the node has joined the mesh and has the whole map, or knows that no other node holds it. Reads and
+   * writes are allowed earlier. Rejects with `ERR_NOT_JOINED`, with `ERR_TIMEOUT` if no replica answers, or with
+   * `ERR_STORAGE`, `ERR_LIMIT` or `ERR_STOPPED`. The node keeps trying, so read `ready` again to wait again.
    */
   readonly ready: Promise<void>
   readonly size: number
-  /** Resolves once earlier local writes are broadcast and, with `durable`, on disk. Rejects with `ERR_STORAGE`. */
+  /**
+   * Resolves once earlier local writes are on this node's disk, if the map is durable, and another replica has confirmed
+   * them. It needs no confirmation if no other node holds the map, or if the writes are on disk and no replica is in
+   * reach. Rejects like `ready`, and the writes then remain pending.
+   */
   flush(): Promise<void>
-  /** Stops replicating. Other replicas keep this node's writes. */
+  /** Ends writes and watchers. The node releases its replica once that is stored or handed over to another node. */
   close(): void
 }
 
@@ -112,7 +116,7 @@ export interface Replicated {
  * for await (const { key, value } of flags.watch()) console.log(key, value)
  */
 export interface GossipMap<V = Payload> extends Replicated, Iterable<[key: string, value: V]> {
-  /** Returns a copy of the value. */
+  /** Returns a copy of the value. All reads throw `ERR_LIMIT` while concurrent writes keep the map over twice its limit. */
   get(key: string): V | undefined
   has(key: string): boolean
   /**
@@ -120,11 +124,14 @@ export interface GossipMap<V = Payload> extends Replicated, Iterable<[key: strin
    * `ERR_MESSAGE_TOO_LARGE` (over 60 KiB), `ERR_LIMIT` (the map is full) or `ERR_STOPPED`.
    */
   set(key: string, value: V): void
-  /** Returns false if the key was absent. */
+  /** Returns false if the key was absent. Before `ready`, it also removes an older value that has yet to arrive. */
   delete(key: string): boolean
   /** The order is unspecified. */
   entries(): IterableIterator<[key: string, value: V]>
-  /** Yields future local and remote changes. A slow reader may skip intermediate values but always gets the latest. */
+  /**
+   * Yields each key that changes from now on, once `get()` shows the change. Changes to a key that the reader has not
+   * taken yet are combined into the latest. Throws `ERR_LIMIT` if the reader is 262,144 keys behind.
+   */
   watch(options?: { signal?: AbortSignal }): AsyncIterableIterator<GossipMapChange<V>>
 }
 
@@ -159,8 +166,8 @@ export interface MapOptions {
   /** Default `'last-writer-wins-map'`. Each kind has its own namespace. */
   kind?: MapKind | undefined
   /**
-   * Stores the local replica on disk, so that it survives restarts. Requires `dataDir` (`ERR_NO_DATA_DIR`). Default
-   * false.
+   * Stores the local replica on disk, so that it survives restarts. Default true if the node has a `dataDir`. Without
+   * one, `true` throws `ERR_NO_DATA_DIR`.
    */
   durable?: boolean | undefined
 }

@@ -1,17 +1,19 @@
 /** The CRDT behind gossip maps and sets. */
 
-import { BUCKETS, MAX_KEYS, MAX_MAP_BYTES, MAX_SIBLINGS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
-import type { Cell, Dot, MapCensus, MapChange, MapDigest, Seen } from '../../../protocols/gossip/messages.ts'
-import { RangeSet } from '../../base/core/collections/range-set.ts'
+import {
+  BUCKETS,
+  MAX_KEYS,
+  MAX_MAP_BYTES,
+  MAX_NAMED_WRITERS,
+  MAX_SIBLINGS
+} from '../../../protocols/gossip/constants.ts'
+import type { Cell, Dot, MapCensus, MapChange, MapDigest } from '../../../protocols/gossip/messages.ts'
 import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
 import { LastWriterWins } from '../../base/core/last-writer-wins.ts'
-import { SeenWrites } from './seen-writes.ts'
+import { CausalContext, generationOf, rangesOf } from './causal-context.ts'
 
-/** The writes seen from one writer, and how many of them are still live. */
-interface Writer {
-  readonly seen: SeenWrites
-  liveCount: number
-}
+type Digest = Pick<MapDigest, 'sums' | 'floor' | 'seen' | 'rest'>
+type Census = Pick<MapCensus, 'buckets' | 'extent' | 'floor' | 'seen'>
 
 /** Called when the live writes of a key change. The key's value may be the same as before. */
 export type Changed = (key: string, now: Cell | undefined, before: Cell | undefined) => void
@@ -19,7 +21,7 @@ export type Changed = (key: string, now: Cell | undefined, before: Cell | undefi
 /**
  * Observed-remove map, based on Bieniusa et al., "An Optimized Conflict-free Replicated Set" (2012), and replicated by
  * deltas (Almeida, Shoker and Baquero, "Delta State Replicated Data Types", 2018). Each write has a unique dot, and
- * seen dots are stored as ranges per writer. A dot that was seen and is not live has been removed, so deletions need no
+ * the causal context holds the seen dots. A dot that was seen and is not live has been removed, so deletions need no
  * tombstones.
  *
  * A write replaces the writes that it has observed, regardless of clocks. Concurrent writes all stay live, and the
@@ -29,18 +31,16 @@ export type Changed = (key: string, now: Cell | undefined, before: Cell | undefi
  * Invariants: every live dot has been seen, and `#sums` covers exactly the live dots.
  */
 export class ObservedRemoveMap {
+  readonly context: CausalContext
   /** The winning cells, in buckets that replicas compare separately. */
   readonly #buckets = new Map<number, LastWriterWins<Cell>>()
   /** The losing concurrent writes of each key, latest first. */
   readonly #siblings = new Map<string, Cell[]>()
   readonly #sums: number[] = new Array(BUCKETS).fill(0)
-  readonly #writers = new Map<string, Writer>()
   readonly #changed: Changed
   readonly #capacity: { readonly writes: number; readonly bytes: number }
-  /**
-   * Set once a write did not fit. Peers' seen ranges are then no longer merged, since they would mark it as removed.
-   */
-  #isPartial = false
+  /** True from a remote write that did not fit, until the replica has room and has merged all keys of a peer. */
+  isOverfull = false
   /** The number of live writes. */
   #liveWrites = 0
   /** The number of keys. */
@@ -49,7 +49,12 @@ export class ObservedRemoveMap {
   bytes = 0
 
   /** The default capacity is twice the limit for local writes, to allow for concurrent remote writes. */
-  constructor(changed: Changed = () => {}, capacity = { writes: 2 * MAX_KEYS, bytes: 2 * MAX_MAP_BYTES }) {
+  constructor(
+    changed: Changed = () => {},
+    capacity = { writes: 2 * MAX_KEYS, bytes: 2 * MAX_MAP_BYTES },
+    context: CausalContext = new CausalContext()
+  ) {
+    this.context = context
     this.#changed = changed
     this.#capacity = capacity
   }
@@ -69,24 +74,27 @@ export class ObservedRemoveMap {
     return winner === undefined ? [] : [winner, ...(this.#siblings.get(key) ?? [])]
   }
 
-  /** Applies a local write, or a deletion if `value` is undefined. Returns undefined if there was nothing to delete. */
-  write(writer: string, key: string, value: Uint8Array | undefined, time: number): MapChange | undefined {
-    const over = this.liveWrites(key).map(({ writer, number }) => ({ writer, number }))
+  /**
+   * Applies a local write, or a deletion if `value` is undefined. It replaces all live writes of the key, or only
+   * those given. Returns undefined if there was nothing to delete.
+   */
+  write(
+    writer: string,
+    key: string,
+    value: Uint8Array | undefined,
+    time: number,
+    replaced: readonly Dot[] = this.liveWrites(key)
+  ): MapChange | undefined {
+    const over = replaced.map(({ writer, number }) => ({ writer, number }))
     if (value === undefined && over.length === 0) return undefined
-    const number = this.lastOf(writer) + 1
+    const number = this.context.lastOf(writer) + 1
     const change = { key, cell: value && { key, writer, number, time, value }, over }
     this.join(change)
     return change
   }
 
-  /** The highest write number seen from `writer`, or 0. */
-  lastOf(writer: string): number {
-    return this.#writers.get(writer)?.seen.last ?? 0
-  }
-
-  hasCapacityFor(writer: string): boolean {
-    if (this.#liveWrites >= this.#capacity.writes || this.bytes >= this.#capacity.bytes) return false
-    return this.#writers.has(writer) || this.#writers.size < MAX_WRITERS || this.#idleWriter() !== undefined
+  get hasCapacity(): boolean {
+    return this.#liveWrites < this.#capacity.writes && this.bytes < this.#capacity.bytes
   }
 
   /** Merges a change. Merging is idempotent, and never revives a removed write. */
@@ -94,78 +102,85 @@ export class ObservedRemoveMap {
     const before = this.get(key)
     let isChanged = false
     for (const dot of over) {
-      this.#writer(dot.writer)?.seen.add(dot.number)
+      this.context.add(dot)
       isChanged = this.#drop(key, dot) || isChanged
     }
-    if (cell !== undefined && !this.#writers.get(cell.writer)?.seen.has(cell.number)) {
-      const hasCapacity = this.hasCapacityFor(cell.writer)
+    if (cell !== undefined && !this.context.has(cell)) {
+      const { hasCapacity } = this
       if (hasCapacity) this.#put(cell)
-      else this.#isPartial = true
+      else this.isOverfull = true
       isChanged ||= hasCapacity
     }
     if (isChanged) this.#changed(key, this.get(key), before)
   }
 
-  /** A fingerprint that is equal on replicas with the same live writes. */
+  /** A fingerprint that is equal on replicas with the same live writes and the same causal context. */
   get sum(): number {
-    return this.#sums.reduce(withMember)
+    return this.#sums.reduce(withMember, this.context.sum)
   }
 
-  digest(): Pick<MapDigest, 'sums' | 'seen'> {
-    return { sums: [...this.#sums], seen: this.seen() }
-  }
-
-  seen(): Seen {
-    return Array.from(this.#writers, ([writer, { seen }]) => [writer, seen.bounds] as const)
+  digest(isDetailed: boolean): Digest {
+    return { sums: [...this.#sums], ...this.context.digest(isDetailed) }
   }
 
   /**
-   * Returns the cells that the digest's sender lacks, and the live dots of each differing bucket. The result exceeds
-   * `bytes` by at most one bucket.
+   * Returns the cells that the digest's sender may lack, the live dots of each differing bucket, and the differing rows
+   * of the causal context. The cells exceed `bytes` by at most one bucket. `random` is from 0 to 1.
    */
-  answer(
-    digest: Pick<MapDigest, 'sums' | 'seen'>,
-    bytes: number
-  ): Pick<MapCensus, 'buckets' | 'whole'> & { cells: Cell[] } {
-    const theirs = new Map(digest.seen.map(([writer, ranges]) => [writer, new RangeSet([...ranges])]))
+  answer(digest: Digest, bytes: number, random: number): Census & { cells: Cell[] } {
+    const { floor } = this.context
     const cells: Cell[] = []
     const buckets: { bucket: number; dots: Dot[] }[] = []
+    const difference = this.context.compare(digest, random)
+    if (difference === undefined) return { cells, buckets, floor, seen: [], extent: 'none' }
+    const { seen, isWhole, peerHas } = difference
+    const writers = new Set<string>()
     let left = bytes
     for (const [bucket, sum] of this.#sums.entries()) {
       if (sum === digest.sums[bucket]) continue
-      if (left <= 0) return { cells, buckets, whole: false }
-      const dots: Dot[] = []
-      for (const cell of this.#cellsIn(bucket)) {
-        dots.push(cell)
-        if (theirs.get(cell.writer)?.has(cell.number)) continue
+      if (left <= 0 || writers.size >= MAX_NAMED_WRITERS) return { cells, buckets, floor, seen, extent: 'some-keys' }
+      const dots = this.#cellsIn(bucket)
+      for (const cell of dots) {
+        writers.add(cell.writer)
+        if (peerHas(cell)) continue
         cells.push(cell)
         left -= sizeOf(cell)
       }
       buckets.push({ bucket, dots })
     }
-    return { cells, buckets, whole: true }
+    return { cells, buckets, floor, seen, extent: isWhole ? 'whole' : 'all-keys' }
   }
 
-  /** Removes the cells that the peer has seen but no longer lists. The census's cells must be merged first. */
-  take({ seen, buckets, whole }: Pick<MapCensus, 'seen' | 'buckets' | 'whole'>): void {
-    const theirs = new Map(seen.map(([writer, ranges]) => [writer, new RangeSet([...ranges])]))
+  /**
+   * Removes the cells that the peer has seen but no longer lists. The census's cells must be merged first. Returns
+   * whether this replica now has all of the peer's state.
+   *
+   * The peer's floor also covers cells that never reached it. `rescue` may replace such a cell before it is removed.
+   */
+  take({ seen, floor, buckets, extent }: Census, rescue: (cell: Cell) => void = () => {}): boolean {
+    const { context } = this
+    const theirs = rangesOf(seen)
+    let hasAllKeys = extent === 'all-keys' || extent === 'whole'
+    context.heardFloor(floor)
     for (const { bucket, dots } of buckets) {
       const named = new Map<string, Set<number>>()
-      for (const { writer, number } of dots) named.set(writer, (named.get(writer) ?? new Set<number>()).add(number))
+      for (const dot of dots) {
+        named.set(dot.writer, (named.get(dot.writer) ?? new Set<number>()).add(dot.number))
+        hasAllKeys &&= context.has(dot)
+      }
       for (const cell of this.#cellsIn(bucket)) {
-        if (named.get(cell.writer)?.has(cell.number) || !theirs.get(cell.writer)?.has(cell.number)) continue
+        if (named.get(cell.writer)?.has(cell.number)) continue
+        if (floor > 0 && generationOf(cell.writer) < floor) rescue(cell)
+        else if (!theirs.get(cell.writer)?.has(cell.number)) continue
         const before = this.get(cell.key)
-        this.#drop(cell.key, cell)
-        this.#changed(cell.key, this.get(cell.key), before)
+        if (this.#drop(cell.key, cell)) this.#changed(cell.key, this.get(cell.key), before)
       }
     }
+    if (!hasAllKeys) return false
     // Every write that the peer has seen is now either live here or removed.
-    if (whole && !this.#isPartial) this.restore(seen)
-  }
-
-  /** Marks writes as seen. Those that are not live count as removed. */
-  restore(seen: Seen): void {
-    for (const [writer, ranges] of seen) this.#writer(writer)?.seen.cover(ranges)
+    context.merge(seen, floor)
+    if (this.hasCapacity) this.isOverfull = false
+    return extent === 'whole'
   }
 
   /** Returns a copy, so the caller may remove cells while iterating. */
@@ -179,30 +194,10 @@ export class ObservedRemoveMap {
     return cells
   }
 
-  /** Returns undefined if the writer table is full. */
-  #writer(writer: string): Writer | undefined {
-    let known = this.#writers.get(writer)
-    if (known === undefined) {
-      if (this.#writers.size >= MAX_WRITERS) {
-        const idle = this.#idleWriter()
-        if (idle === undefined) return undefined
-        this.#writers.delete(idle)
-      }
-      known = { seen: new SeenWrites(), liveCount: 0 }
-      this.#writers.set(writer, known)
-    }
-    return known
-  }
-
-  /** The oldest writer without live writes. Once it is evicted, a long-absent replica could revive its writes. */
-  #idleWriter(): string | undefined {
-    return this.#writers.entries().find(([, { liveCount }]) => liveCount === 0)?.[0]
-  }
-
   #put(cell: Cell): void {
-    const writer = this.#writer(cell.writer)!
-    writer.seen.add(cell.number)
-    writer.liveCount++
+    const sum = fingerprintOf(cell)
+    this.context.add(cell)
+    this.context.countLive(cell.writer, withMember, sum, sizeOf(cell))
     this.#liveWrites++
     const bucket = bucketOf(cell.key)
     let cells = this.#buckets.get(bucket)
@@ -210,7 +205,7 @@ export class ObservedRemoveMap {
       cells = new LastWriterWins(outranks)
       this.#buckets.set(bucket, cells)
     }
-    this.#sums[bucket] = withMember(this.#sums[bucket]!, fingerprintOf(cell))
+    this.#sums[bucket] = withMember(this.#sums[bucket]!, sum)
     this.bytes += sizeOf(cell)
     const loser = cells.put(cell)
     if (loser === undefined) this.size++
@@ -234,9 +229,10 @@ export class ObservedRemoveMap {
     const bucket = bucketOf(key)
     const cell = this.#take(key, dot, this.#buckets.get(bucket))
     if (cell === undefined) return false
-    this.#writers.get(dot.writer)!.liveCount--
+    const sum = fingerprintOf(dot)
+    this.context.countLive(dot.writer, withoutMember, sum, -sizeOf(cell))
     this.#liveWrites--
-    this.#sums[bucket] = withoutMember(this.#sums[bucket]!, fingerprintOf(dot))
+    this.#sums[bucket] = withoutMember(this.#sums[bucket]!, sum)
     this.bytes -= sizeOf(cell)
     return true
   }

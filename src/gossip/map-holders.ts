@@ -1,0 +1,94 @@
+/** Finds the peers that hold a replica of a gossip map. */
+
+import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
+import type { Member } from '../membership/core/types.ts'
+import type { GossipComponents } from './types.ts'
+
+/**
+ * The value of a holder's membership entry.
+ *
+ * - `opening`: the map is open, but may lack contents.
+ * - `ready`: the map is open and has the contents.
+ * - `stored`: the map is on disk and not open. The node loads it when asked.
+ * - `leaving`: the replica is about to end. It can be fetched, but confirms nothing.
+ */
+export type ReplicaState = 'opening' | 'ready' | 'stored' | 'leaving'
+
+export interface Holder {
+  readonly peer: string
+  readonly state: ReplicaState
+  /** False for a suspect member, and for a peer that is out of the view but may reconnect. */
+  readonly isAlive: boolean
+}
+
+type Components = Pick<GossipComponents, 'membership' | 'links' | 'host' | 'rng' | 'neighbours' | 'admits'>
+
+/** The fraction of rounds that may open a new connection, divided by the number of replicas among the neighbours. */
+const DIAL_PROBABILITY = 0.1
+
+/** Reads the membership view, and remembers the entries of failed members while links wait for them to reconnect. */
+export class MapHolders {
+  readonly #c: Components
+  readonly #failed = new Map<string, Member['entries']>()
+  #isFrozen = false
+
+  /** `admits` takes the ID of a map. */
+  constructor(components: Components) {
+    this.#c = components
+    components.membership.subscribe((event) => {
+      if (event.kind !== 'member-up' && event.kind !== 'member-down') return
+      const { record, entries } = event.member
+      this.#failed.delete(record.peer)
+      if (event.kind === 'member-up' || event.reason !== 'dead') return
+      this.#forgetGone()
+      const maps = new Map(entries.entries().filter(([key]) => key.startsWith(ENTRY_PREFIX)))
+      if (maps.size > 0) this.#failed.set(record.peer, maps)
+    })
+  }
+
+  /** A stopping node gives up on peers early. That must not make its replica look like the last one. */
+  freeze(): void {
+    this.#forgetGone()
+    this.#isFrozen = true
+  }
+
+  /** The other holders. Those that will probably answer soonest come first. */
+  of(map: string): Holder[] {
+    const { membership, host, admits } = this.#c
+    const holders: Holder[] = []
+    const add = (peer: string, entries: Member['entries'], isAlive: boolean): void => {
+      const state = entries.get(ENTRY_PREFIX + map)?.value as ReplicaState | undefined
+      if (state !== undefined && admits(peer, map)) holders.push({ peer, state, isAlive })
+    }
+    for (const { record, entries, state } of membership.members()) add(record.peer, entries, state === 'alive')
+    this.#forgetGone()
+    for (const [peer, entries] of this.#failed) add(peer, entries, false)
+    const rank = ({ peer, state, isAlive }: Holder): number =>
+      4 * Number(isAlive) + 2 * Number(state === 'ready') + Number(host.isConnected(peer))
+    return holders.sort((a, b) => rank(b) - rank(a))
+  }
+
+  /**
+   * The candidates for a round. Prefers replicas among the overlay's neighbours, because a round keeps any other
+   * connection from being pruned. Occasionally it allows any replica, because they may not form a connected graph.
+   */
+  partners(map: string): string[] {
+    const { host, rng, neighbours } = this.#c
+    const holders = this.of(map).flatMap(({ peer, state }) =>
+      state === 'stored' || this.#failed.has(peer) ? [] : peer
+    )
+    const connected = holders.filter((peer) => host.isConnected(peer))
+    const adjacent = new Set(neighbours())
+    const near = connected.some((peer) => adjacent.has(peer))
+      ? connected.filter((peer) => adjacent.has(peer))
+      : connected
+    if (near.length === holders.length) return near
+    return near.length === 0 || rng.random() < DIAL_PROBABILITY / near.length ? holders : near
+  }
+
+  #forgetGone(): void {
+    if (this.#isFrozen) return
+    for (const peer of this.#failed.keys())
+      if (!this.#c.links.reconnections?.isReconnecting(peer)) this.#failed.delete(peer)
+  }
+}

@@ -1,0 +1,355 @@
+/** Drives one replica of a gossip map: fetches its contents, compares it with peers, and hands it over. */
+
+import { MeshError } from '../../protocols/errors.ts'
+import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
+import type { MapMessage } from '../../protocols/gossip/messages.ts'
+import type { Timer } from '../base/ports.ts'
+import type { Link } from '../links/types.ts'
+import type { ReplicaInput } from './core/map-replica.ts'
+import type { Holder, MapHolders, ReplicaState } from './map-holders.ts'
+import type { GossipSender } from './sender.ts'
+import type { SharedMap } from './shared-map.ts'
+import type { GossipComponents } from './types.ts'
+
+interface Components extends Pick<GossipComponents, 'membership' | 'clock' | 'host' | 'broadcast'> {
+  sender: GossipSender
+  holders: MapHolders
+  isDraining(): boolean
+  /** Resolves once earlier local writes have been passed to the broadcast. */
+  broadcasted(): Promise<void>
+  /** Called when the replica is no longer needed in memory. */
+  released(): void
+}
+
+/** A caller that waits for the replica to be ready, and for a peer to confirm `version` unless that is 0. */
+interface Wait extends PromiseWithResolvers<void> {
+  readonly version: number
+  /** True if nothing is lost without the confirmation, so that it is awaited only from a live peer. */
+  readonly isOptional: boolean
+  readonly since: number
+}
+
+/** How often an unanswered request is repeated, and how many times before the next holder is tried. */
+const RETRY_MS = 250
+const RETRIES_PER_HOLDER = 8
+/** A wait fails after this long without progress. It outlasts the detection of a failed member. */
+const STALL_MS = 15_000
+/** Stored writes wait for the node to join only this long after the map was opened. */
+const JOINING_MS = 5_000
+/** A stored map that a peer has asked for stays in memory until it has been unused for this long. */
+const LINGER_MS = 10_000
+
+/**
+ * A replica is ready once its node has joined and it has merged the whole state of a ready replica. If no holder is
+ * ready, it merges the state of every holder instead, which covers a new map and a cold start. It concludes that only
+ * after all members have acknowledged its own entry, because their entries have arrived by then.
+ *
+ * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
+ * others, since it may be the only one that has them. All times are monotonic ms.
+ */
+export class MapSync {
+  readonly map: SharedMap
+  readonly #c: Components
+  readonly #waits = new Set<Wait>()
+  readonly #stopped = new AbortController()
+  #ready: Promise<void> | undefined
+  /** The holders whose whole state was merged since the map was opened, and whether one of them was ready. */
+  readonly #merged = new Set<string>()
+  #hasReadyCopy = false
+  #announcement: 'due' | 'sent' | 'acknowledged' = 'due'
+  #entry: { state: ReplicaState; version: number } | undefined
+  #timer: Timer | undefined
+  #fetches = 0
+  #retries = 0
+  /** The version of the latest request for a confirmation. */
+  #offered = 0
+  /** The version that the latest hand-over needs to have confirmed. */
+  #finalVersion = 0
+  #openedAt = Number.NEGATIVE_INFINITY
+  #askedAt = Number.NEGATIVE_INFINITY
+  #movedAt = Number.NEGATIVE_INFINITY
+  /** The link of the latest transfer. */
+  #link: Link | undefined
+  /** The calls of `flush` and `handOver` in progress. */
+  #calls = 0
+
+  constructor(map: SharedMap, components: Components) {
+    this.map = map
+    this.#c = components
+  }
+
+  open(): void {
+    this.map.open()
+    this.#ready = undefined
+    this.#merged.clear()
+    this.#hasReadyCopy = false
+    this.#announcement = 'due'
+    this.#openedAt = this.#c.clock.monotonic()
+    this.#announce()
+    this.#step()
+    if (!this.map.isLoaded) this.#load().catch(() => {})
+  }
+
+  /** A new promise replaces one that has rejected. The replica keeps trying whether or not a caller waits. */
+  get ready(): Promise<void> {
+    if (this.#ready === undefined || this.map.state.isOverfull) {
+      const ready = this.#becomeReady()
+      this.#ready = ready
+      ready.catch(() => {
+        if (this.#ready === ready) this.#ready = undefined
+      })
+    }
+    return this.#ready
+  }
+
+  async #becomeReady(): Promise<void> {
+    if (!this.map.replica.isReady) {
+      await this.#load()
+      await this.#c.membership.whenJoined({ signal: this.#stopped.signal })?.catch((error: unknown) => {
+        throw this.#stopped.signal.reason ?? error
+      })
+      await this.#wait(0, false)
+    }
+    this.map.read()
+  }
+
+  async #load(): Promise<void> {
+    await this.map.load()
+    this.#step()
+  }
+
+  /** Resolves once earlier local writes are safe. */
+  flush(): Promise<void> {
+    return this.#secure(false)
+  }
+
+  /** Like `flush`, but also passes the rest of the state to a live peer that stays. */
+  handOver(): Promise<void> {
+    this.#announce()
+    return this.#secure(true)
+  }
+
+  async #secure(isEnding: boolean): Promise<void> {
+    const { map } = this
+    if (this.#stopped.signal.aborted) {
+      if (this.abandoned > 0) throw this.#stopped.signal.reason
+      return
+    }
+    this.#calls++
+    try {
+      await this.#c.broadcasted()
+      // A peer can still take the writes that the disk has refused.
+      await map.save().catch((error: unknown) => {
+        if (!isEnding) throw error
+      })
+      if (map.unconfirmed > 0 || (isEnding && map.state.context.changes > 0)) await this.#replicate(isEnding)
+      await map.save()
+    } finally {
+      this.#calls--
+    }
+  }
+
+  async #replicate(isEnding: boolean): Promise<void> {
+    const { map } = this
+    const { membership, clock } = this.#c
+    const isOptional = map.unsafe === 0
+    try {
+      const timeout = map.unconfirmed > 0 ? this.#openedAt + JOINING_MS - clock.monotonic() : 0
+      if (!isOptional) await this.#becomeReady()
+      else if (timeout > 0) await membership.whenJoined({ timeout, signal: this.#stopped.signal })
+      if (isEnding) this.#finalVersion = map.replica.renew()
+      await this.#wait(isEnding ? this.#finalVersion : map.writtenVersion, isOptional)
+    } catch (error) {
+      if (!isOptional && map.unsafe > 0) throw error
+    }
+  }
+
+  /** The number of writes that a stop would lose now. The last replica of a map has nobody to give them to. */
+  get abandoned(): number {
+    const { map } = this
+    if (map.durable) return map.unsafe
+    if (!this.#c.membership.isJoined) return map.unsafe
+    const holders = this.#c.holders.of(map.id)
+    if (!holders.some(stays)) return 0
+    // Every other replica is still fetching from this one.
+    const isOnlyCopy = map.replica.isReady && holders.every(({ state }) => state === 'opening')
+    return isOnlyCopy && map.replica.confirmed < this.#finalVersion ? Math.max(map.unsafe, map.state.size) : map.unsafe
+  }
+
+  /** Hands the replica over and releases it. After a failure, the next round tries again. */
+  close(): void {
+    if (this.#stopped.signal.aborted) return
+    const { opening } = this.map
+    const release = (): void => {
+      const isUnused = this.map.opening === opening && this.#calls + this.#waits.size === 0
+      if (!isUnused || this.#stopped.signal.aborted) return
+      this.stop()
+      this.#c.released()
+    }
+    this.handOver().then(release, () => {})
+  }
+
+  stop(): void {
+    this.#stopped.abort(new MeshError('ERR_STOPPED', `Map "${this.map.id}" is closed.`))
+    this.#timer?.cancel()
+    this.#c.sender.abandon(this.map.id)
+    this.map.close()
+    for (const wait of this.#waits) wait.reject(this.#stopped.signal.reason)
+    this.#waits.clear()
+  }
+
+  round(): void {
+    const { map } = this
+    if (map.isLoaded) map.save().catch(() => {})
+    if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
+    else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#askedAt > LINGER_MS)) this.close()
+  }
+
+  receive(from: string, message: MapMessage, link: Link): void {
+    const now = this.#c.clock.monotonic()
+    if (message.kind === 'map-changes') this.#movedAt = now
+    if (message.kind === 'map-changes' || message.kind === 'map-digest') this.#link = link
+    this.#askedAt = now
+    const handle = (): void => this.#handle({ kind: 'receive', from, message }, link)
+    if (this.map.isLoaded) handle()
+    else this.map.load().then(handle, () => {})
+  }
+
+  #handle(input: ReplicaInput, reply?: Link): void {
+    const { map } = this
+    if (this.#stopped.signal.aborted || !map.isLoaded) return
+    const { confirmed } = map.replica
+    const effects = map.handle(input)
+    const sendings = effects.filter((effect) => effect.kind === 'send')
+    this.#c.sender.sendAll(sendings, reply)
+    let isNews = map.replica.confirmed > confirmed
+    for (const effect of effects) {
+      if (effect.kind === 'confirm') this.#confirm(effect, reply)
+      else if (effect.kind === 'caught-up' && !map.replica.isReady) {
+        isNews ||= effect.ready || !this.#merged.has(effect.from)
+        this.#merged.add(effect.from)
+        this.#hasReadyCopy ||= effect.ready
+      }
+    }
+    if (isNews) this.#step()
+  }
+
+  /** Two replicas that end together must not rely on each other, unless one has stored the state. */
+  #confirm(confirmation: { to: string; message: MapMessage }, reply: Link | undefined): void {
+    const send = (): void => this.#c.sender.sendAll([confirmation], reply)
+    const sendUnlessEnding = (): void => {
+      if (this.map.isOpen && !this.#c.isDraining()) send()
+    }
+    if (this.map.durable) this.map.save().then(send, sendUnlessEnding)
+    else sendUnlessEnding()
+  }
+
+  #wait(version: number, isOptional: boolean): Promise<void> {
+    this.#stopped.signal.throwIfAborted()
+    for (const wait of this.#waits) if (wait.version === version && wait.isOptional === isOptional) return wait.promise
+    const wait = { ...Promise.withResolvers<void>(), version, isOptional, since: this.#c.clock.monotonic() }
+    this.#waits.add(wait)
+    this.#step()
+    return wait.promise
+  }
+
+  /** Settles the waits that it can, and sends the next request. Runs after each answer, and on a timer as a retry. */
+  #step(isRetry = false): void {
+    const { map } = this
+    if (this.#stopped.signal.aborted) return
+    const isFetching = (): boolean => !map.replica.isReady && (map.isOpen || this.#waits.size > 0)
+    if (!isFetching() && this.#waits.size === 0) return
+    const holders = this.#c.holders.of(map.id)
+    if (isFetching() && map.isLoaded && this.#c.membership.isJoined) this.#fetch(holders)
+    const takers = holders.filter(stays)
+    for (const wait of this.#waits) if (this.#settle(wait, takers)) this.#waits.delete(wait)
+    const isAwaited = this.#waits.values().some(({ version }) => version > 0)
+    if (isAwaited && takers.length > 0 && (isRetry || this.#offered <= map.replica.confirmed)) this.#offer(takers)
+    if (!isAwaited) this.#retries = 0
+    if (!isFetching() && this.#waits.size === 0) return
+    this.#timer ??= this.#c.clock.after(RETRY_MS, () => {
+      this.#timer = undefined
+      this.#step(true)
+    })
+  }
+
+  #fetch(holders: readonly Holder[]): void {
+    const { map } = this
+    const { sender, host } = this.#c
+    const ready = holders.filter(({ state }) => state === 'ready')
+    // A leaving replica may be ready too.
+    const others = holders.filter(({ peer, state }) => state !== 'ready' && !this.#merged.has(peer))
+    const sources = ready.length > 0 ? [...ready, ...others.filter(({ state }) => state === 'leaving')] : others
+    if (sources.length === 0) this.#awaitAcknowledgement()
+    if (this.#hasReadyCopy || (sources.length === 0 && this.#announcement === 'acknowledged')) {
+      map.becomeReady()
+      this.#announce()
+      return
+    }
+    const source = sender.sourceOf(map.id)
+    const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
+    if (isArriving || sources.length === 0) return
+    const alive = sources.filter(({ isAlive }) => isAlive)
+    const candidates = alive.length > 0 ? alive : sources
+    sender.abandon(map.id)
+    this.#handle({ kind: 'fetch', of: candidates[this.#fetches++ % candidates.length]!.peer })
+  }
+
+  #awaitAcknowledgement(): void {
+    if (this.#announcement !== 'due') return
+    this.#announcement = 'sent'
+    const { opening } = this.map
+    const acknowledged = (): void => {
+      if (this.map.opening !== opening) return
+      this.#announcement = 'acknowledged'
+      this.#step()
+    }
+    this.#c.membership.announced(this.#announce(), { signal: this.#stopped.signal }).then(acknowledged, () => {})
+  }
+
+  #offer(takers: readonly Holder[]): void {
+    const { peer } = takers[Math.floor(this.#retries++ / RETRIES_PER_HOLDER) % takers.length]!
+    // The request waits behind the broadcast, which carries the writes.
+    if (this.#c.host.isConnected(peer) && this.#c.broadcast.backlog?.(peer)) this.#movedAt = this.#c.clock.monotonic()
+    this.#offered = this.map.replica.version
+    this.#handle({ kind: 'offer', to: peer })
+  }
+
+  /** Returns true if the wait is over. */
+  #settle({ version, isOptional, since, resolve, reject }: Wait, takers: readonly Holder[]): boolean {
+    const { map } = this
+    const { membership, clock } = this.#c
+    const isAlone = isOptional ? !takers.some(({ isAlive }) => isAlive) : takers.length === 0 && membership.isJoined
+    const movedAt = Math.max(since, this.#movedAt, this.#link?.progress.movedAt ?? since)
+    if (version === 0 && !isOptional ? map.replica.isReady : map.replica.confirmed >= version || isAlone) resolve()
+    else if (map.state.isOverfull) reject(map.overfull())
+    else if (clock.monotonic() - movedAt >= STALL_MS) reject(this.#stalled(version === 0 ? 'sent' : 'confirmed'))
+    else return false
+    return true
+  }
+
+  #stalled(verb: 'sent' | 'confirmed'): MeshError {
+    const { id } = this.map
+    if (!this.#c.membership.isJoined)
+      return new MeshError('ERR_NOT_JOINED', `Map "${id}" has no replica in reach, because the node has lost the mesh.`)
+    const peers = this.#c.holders.of(id).map(({ peer }) => peer)
+    const text = `No replica has ${verb} map "${id}" within ${STALL_MS} ms. The node keeps trying, so ask again later.`
+    return new MeshError('ERR_TIMEOUT', text, { details: { peers } })
+  }
+
+  /** Brings the membership entry up to date, and returns its version. */
+  #announce(): number {
+    const { map } = this
+    let state: ReplicaState = map.replica.isReady ? 'ready' : 'opening'
+    if (!map.durable && (!map.isOpen || this.#c.isDraining())) state = 'leaving'
+    else if (!map.isOpen) state = 'stored'
+    if (this.#entry?.state !== state)
+      this.#entry = { state, version: this.#c.membership.set(ENTRY_PREFIX + map.id, state) }
+    return this.#entry.version
+  }
+}
+
+/** Whether the holder can take responsibility for writes. */
+function stays({ state }: Holder): boolean {
+  return state !== 'leaving'
+}
