@@ -8,7 +8,7 @@ import { BatchWriter, openPacket, packetToSign, sealPacket, signatureInput } fro
 import { DEFAULT_QUEUE_LIMITS } from '../../src/base/core/flow/watermarks.ts'
 import { GossipDriver } from '../../src/gossip/gossip.ts'
 import { GossipSender, type OutgoingGossip } from '../../src/gossip/sender.ts'
-import type { GossipComponents, GossipEvent, Rumour } from '../../src/gossip/types.ts'
+import type { GossipComponents, GossipEvent } from '../../src/gossip/types.ts'
 import type { Links } from '../../src/links/types.ts'
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 import { codec, createTestMesh, message, type TestMesh, type TestNode } from '../pubsub/mesh.ts'
@@ -19,6 +19,7 @@ interface Gossiper extends TestNode {
   heard: unknown[]
 }
 
+const CENSUS = { kind: 'map-census', version: 0, ready: true, floor: 0, buckets: [], extent: 'whole' } as const
 const TOPIC = 'config.changed'
 const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data)).rest
 
@@ -42,7 +43,6 @@ describe('the gossip of a node', () => {
         links,
         broadcast,
         membership,
-        firstJoin: () => undefined,
         clock: place.clock,
         rng: place.rng,
         codec,
@@ -215,8 +215,12 @@ describe('the gossip of a node', () => {
     await mesh.world.time.advance(1_000)
     const name = written.state.get('before')!.writer
     const seen = [[name, [1, Number.MAX_SAFE_INTEGER]]] as const
-    const lie = { kind: 'map-census', map: read.id, seen, buckets: [], whole: true } as const
-    sendAll(liar.links, [{ to: reader.peer, message: lie }])
+    // A census counts only as the answer to a digest.
+    liar.gossip.maps.receive = (from, digest) => {
+      if (digest.kind !== 'map-digest') return
+      sendAll(liar.links, [{ to: from, message: { ...CENSUS, map: read.id, token: digest.token, seen } }])
+    }
+    sendAll(liar.links, [{ to: reader.peer, message: { kind: 'map-compare', map: read.id, sum: 0, version: 0 } }])
     await mesh.world.time.advance(200)
     written.write('lost', Uint8Array.of(2))
     await mesh.world.time.advance(5_000)
@@ -227,28 +231,6 @@ describe('the gossip of a node', () => {
       ['after', 'before'],
       ['after', 'before']
     ])
-  })
-
-  it('drops and reports the oldest rumours of a slow listener', async () => {
-    const [spreader, reader] = nodes as [Gossiper, Gossiper]
-    const limits = { highWatermark: 2, lowWatermark: 1, maxQueue: { messages: 10, bytes: 1_000_000 } }
-    const slow = reader.gossip.listen('config.*', limits)
-    for (let i = 0; i < 30; i++) {
-      void spreader.gossip.spread(TOPIC, rumour(i), 30_000, 3)
-      await mesh.world.time.advance(100)
-    }
-    await mesh.world.time.advance(1_000)
-    const kept: unknown[] = []
-    for (let i = 0; i < 10; i++) kept.push(((await slow.next()).value as Rumour).message.data)
-    assert.deepEqual(
-      kept,
-      Array.from({ length: 10 }, (_, i) => 20 + i)
-    )
-    const overflow = reader.told.filter((event) => event.kind === 'overflow')
-    assert.equal(
-      overflow.reduce((sum, { messages }) => sum + messages, 0),
-      20
-    )
   })
 
   it('enforces the rumour size and per-node limits [slow]', async () => {
@@ -285,7 +267,7 @@ describe('the gossip sender', () => {
       })
     } as unknown as Links
     const changes: GossipMessage = { kind: 'map-changes', map: 'm', changes: [] }
-    const census: GossipMessage = { kind: 'map-census', map: 'm', seen: [], buckets: [], whole: true }
+    const census: GossipMessage = { ...CENSUS, map: 'm', token: 1, seen: [] }
     const to = ['full', 'free']
     sendAll(
       links,

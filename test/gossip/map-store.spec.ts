@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import { CausalContext } from '../../src/gossip/core/causal-context.ts'
 import { ObservedRemoveMap } from '../../src/gossip/core/observed-remove-map.ts'
-import { MapStore } from '../../src/gossip/map-store.ts'
+import { MapStore, storedMaps } from '../../src/gossip/map-store.ts'
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 
 const ID = 'last-writer-wins-map/x'
@@ -10,37 +11,39 @@ describe('a map on disk', () => {
     const store = createMemoryStore()
     const map = new ObservedRemoveMap((key) => disk.touch(key))
     const disk = new MapStore(store, ID, map)
+    await disk.load()
     for (let i = 0; i < 1_000; i++) {
       map.write(`writer-${i}`, 'x', Uint8Array.of(1), i)
       map.write(`writer-${i}`, 'x', undefined, i)
     }
-    await disk.save(true)
+    await disk.save(7)
     let written = 0
-    const { writeLater } = store
-    store.writeLater = (changes) => {
+    const { write } = store
+    store.write = (changes) => {
       for (const { value } of changes) written += value?.length ?? 0
-      writeLater.call(store, changes)
+      return write.call(store, changes)
     }
     map.write('writer-0', 'x', Uint8Array.of(2), 1)
-    await disk.save(true)
+    await disk.save(7)
     assert.ok(written < 100, `${written} bytes`)
     const again = new ObservedRemoveMap()
-    await new MapStore(store, ID, again).load()
-    const [seen, had] = [again, map].map((one) => [...one.seen()].sort(([a], [b]) => (a < b ? -1 : 1)))
-    assert.deepEqual([again.sum, seen], [map.sum, had])
+    assert.equal(await new MapStore(store, ID, again).load(), 7)
+    assert.equal(again.sum, map.sum)
   })
 
-  it('syncs periodically to bound its set of unsynced keys [slow]', async () => {
+  it('replaces the rows of old writers with the floor', async () => {
     const store = createMemoryStore()
-    let synced = 0
-    store.sync = async () => void synced++
-    const map = new ObservedRemoveMap((key) => disk.touch(key))
+    const map = new ObservedRemoveMap((key) => disk.touch(key), undefined, new CausalContext(8))
     const disk = new MapStore(store, ID, map)
-    for (let i = 0; i < 10_000; i++) {
-      map.write('writer', `${i}`, Uint8Array.of(1), i)
-      map.write('writer', `${i}`, undefined, i)
-      await disk.save(false)
+    await disk.load()
+    for (let i = 1; i <= 50; i++) {
+      map.write(`peer/1/${i}`, `key-${i % 20}`, Uint8Array.of(1), i)
+      map.context.compact()
+      await disk.save(0)
     }
-    assert.equal(synced, 2)
+    assert.ok(store.keys('gossip/').length <= 20 + 8 + 1)
+    const again = new ObservedRemoveMap()
+    await new MapStore(store, ID, again).load()
+    assert.deepEqual([again.size, again.sum, storedMaps(store)], [20, map.sum, [ID]])
   })
 })

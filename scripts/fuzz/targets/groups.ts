@@ -116,10 +116,30 @@ const rumours: readonly GossipMessage[] = [
   { kind: 'compare', sum: 12 },
   { kind: 'digest', reply: true, lives: [{ origin: 'peer', life: 7, heard: [1, 3] }] },
   { kind: 'packet', packet: openPacket(packet('short')), hops: 2, age: 12 },
-  { kind: 'map-compare', map: 'flags', sum: 4 },
-  { kind: 'map-digest', map: 'flags', reply: false, sums: new Array(BUCKETS).fill(1), seen },
+  { kind: 'map-compare', map: 'flags', sum: 4, version: 9 },
+  {
+    kind: 'map-digest',
+    map: 'flags',
+    reply: false,
+    token: 5,
+    sums: new Array(BUCKETS).fill(1),
+    floor: 2,
+    seen,
+    rest: [8]
+  },
+  { kind: 'map-confirm', map: 'flags', version: 9 },
   { kind: 'map-changes', map: 'flags', changes },
-  { kind: 'map-census', map: 'flags', whole: true, seen, buckets: [{ bucket: 3, dots: [{ writer: 'w', number: 1 }] }] }
+  {
+    kind: 'map-census',
+    map: 'flags',
+    token: 5,
+    version: 9,
+    ready: true,
+    extent: 'whole',
+    floor: 2,
+    seen,
+    buckets: [{ bucket: 3, dots: [{ writer: 'w', number: 1 }] }]
+  }
 ]
 
 const dependency = { kind: DestinationKind.topic, destination: 'news', producer: 'peer', epoch: 3, number: 9 } as const

@@ -43,8 +43,8 @@ export const gossip: readonly Mutant[] = [
     guarantee,
     scenario: 'gossip-maps',
     file: 'src/gossip/core/observed-remove-map.ts',
-    find: '|| !theirs.get(cell.writer)?.has(cell.number)) continue',
-    replace: '|| theirs.size >= 0) continue'
+    find: 'else if (!theirs.get(cell.writer)?.has(cell.number)) continue',
+    replace: 'else if (theirs.size >= 0) continue'
   },
   {
     name: 'a write fails to supersede one of the previous values',
@@ -52,8 +52,8 @@ export const gossip: readonly Mutant[] = [
     scenario: 'gossip-maps',
     soon: true,
     file: 'src/gossip/core/observed-remove-map.ts',
-    find: 'const over = this.liveWrites(key).map(',
-    replace: 'const over = this.liveWrites(key).slice(1).map('
+    find: 'const over = replaced.map(',
+    replace: 'const over = replaced.slice(1).map('
   },
   {
     name: 'replicas rank concurrent writes by arrival order',

@@ -41,9 +41,11 @@ export function gossipOperations(node: Node): Operations {
       const map = node.gossip.map(name)
       await map.ready
       if (key === undefined) return Array.from(map, ([key, value]) => ({ key, value: json(value) }))
-      if (isDeletion) return { key, deleted: map.delete(key) }
-      if (value !== undefined) map.set(key, value)
-      return { key, value: json(map.get(key)) }
+      if (!isDeletion && value === undefined) return { key, value: json(map.get(key)) }
+      if (!isDeletion) map.set(key, value)
+      const result = isDeletion ? { key, deleted: map.delete(key) } : { key, value: json(map.get(key)) }
+      await map.flush()
+      return result
     },
     gossipWatch: async function* (params, signal) {
       const map = node.gossip.map(parseParameters(shape.watch, params).name)

@@ -150,7 +150,7 @@ export class CausalContext {
   }
 
   digest(isDetailed: boolean): ContextDigest {
-    const listed = this.#active.union(this.#wasActive)
+    const listed = new Set([...this.#active, ...this.#wasActive])
     if (isDetailed) {
       const large = this.#rows.values().filter(({ liveBytes }) => liveBytes >= LARGE_BYTES)
       for (const row of large.take(MAX_LISTED)) listed.add(row)

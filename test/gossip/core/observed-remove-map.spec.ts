@@ -1,18 +1,25 @@
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
-import { MAX_SIBLINGS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
+import { MAX_SIBLINGS } from '../../../protocols/gossip/constants.ts'
 import type { MapChange } from '../../../protocols/gossip/messages.ts'
+import { CausalContext } from '../../../src/gossip/core/causal-context.ts'
 import { ObservedRemoveMap } from '../../../src/gossip/core/observed-remove-map.ts'
 
 const value = (number: number): Uint8Array => Uint8Array.of(number)
 
+const seenBy = ({ context }: ObservedRemoveMap) =>
+  Array.from(context.writers(), (writer) => [writer, context.rangesOf(writer)])
+
 /** The observable state: live and seen writes. */
-function stateOf(map: ObservedRemoveMap): unknown {
+function stateOf(map: ObservedRemoveMap): object {
   const cells = [...map.cells()].flatMap(({ key }) => map.liveWrites(key))
-  const seen = [...map.seen()].filter(([, ranges]) => ranges.length > 0)
   return {
     cells: cells.map(({ key, writer, number, value }) => `${key}=${value} by ${writer} ${number}`).sort(),
-    seen: seen.map(([writer, ranges]) => `${writer}: ${ranges}`).sort(),
+    seen: seenBy(map)
+      .map(([writer, ranges]) => `${writer}: ${ranges}`)
+      .sort(),
+    floor: map.context.floor,
     size: map.size,
     bytes: map.bytes,
     sum: map.sum
@@ -21,18 +28,19 @@ function stateOf(map: ObservedRemoveMap): unknown {
 
 /** Merges one replica into another. */
 function merge(into: ObservedRemoveMap, from: ObservedRemoveMap): ObservedRemoveMap {
-  const { cells, ...census } = from.answer(into.digest(), Number.POSITIVE_INFINITY)
+  const answer = (isDetailed: boolean) => from.answer(into.digest(isDetailed), Number.POSITIVE_INFINITY, 0)
+  const { cells, ...census } = answer(answer(false).extent === 'none')
   for (const cell of cells) into.join({ key: cell.key, cell, over: [] })
-  into.take({ seen: from.seen(), ...census })
+  into.take(census)
   return into
 }
 
 const copyOf = (map: ObservedRemoveMap): ObservedRemoveMap => merge(new ObservedRemoveMap(), map)
 
-const WRITERS = ['a', 'b', 'c'] as const
+const WRITERS = ['a/1/1', 'b/1/2', 'c/1/3'] as const
 const step = fc.record({
   at: fc.constantFrom(0, 1, 2),
-  deed: fc.constantFrom('set', 'set', 'delete', 'hear', 'merge'),
+  deed: fc.constantFrom('set', 'set', 'delete', 'hear', 'merge', 'age'),
   key: fc.constantFrom('x', 'y', 'z'),
   /** Clocks are arbitrary. */
   time: fc.integer({ min: 0, max: 5 }),
@@ -47,6 +55,7 @@ function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : n
   for (const [i, { at, deed, key, time, other }] of steps.entries()) {
     const map = maps[at]!
     if (deed === 'merge') merge(map, maps[other % maps.length]!)
+    else if (deed === 'age') map.context.age()
     else if (deed === 'hear') {
       if (changes.length > 0) map.join(changes[other % changes.length]!)
     } else {
@@ -60,8 +69,15 @@ function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : n
 describe('an observed-remove map', () => {
   it('has a commutative, associative and idempotent merge [slow]', () => {
     fc.assert(
-      fc.property(history, (steps) => {
-        const [a, b, c] = play(steps).maps
+      fc.property(history, fc.array(fc.nat(3), { maxLength: 3 }), (steps, floors) => {
+        const { maps } = play(steps)
+        const [a, b, c] = maps
+        for (const [i, floor] of floors.entries()) maps[i]!.context.merge([], floor)
+        assert.equal(
+          a.sum === b.sum,
+          isDeepStrictEqual({ ...stateOf(a), sum: 0 }, { ...stateOf(b), sum: 0 }),
+          'the fingerprint covers the state'
+        )
         const ab = merge(copyOf(a), b)
         assert.deepEqual(stateOf(ab), stateOf(merge(copyOf(b), a)), 'commutative')
         assert.deepEqual(stateOf(merge(copyOf(ab), c)), stateOf(merge(copyOf(a), merge(copyOf(b), c))), 'associative')
@@ -115,16 +131,19 @@ describe('an observed-remove map', () => {
       map.write('a', `key-${i}`, value(i), i)
       map.write('a', `key-${i}`, undefined, i)
     }
-    assert.deepEqual([map.size, map.bytes, map.sum, map.seen()], [0, 0, 0, [['a', [1, 10_000]]]])
+    assert.deepEqual([map.size, map.bytes, seenBy(map)], [0, 0, [['a', [1, 10_000]]]])
   })
 
   it("does not delete peers' writes when it is full", () => {
     const [large, small] = [new ObservedRemoveMap(), new ObservedRemoveMap(undefined, { writes: 10, bytes: 1_000 })]
     for (let i = 0; i < 20; i++) large.write('a', `key-${i}`, value(i), i)
     merge(small, large)
-    assert.equal(small.size, 10)
+    assert.deepEqual([small.size, small.isOverfull], [10, true])
     merge(large, small)
     assert.equal(large.size, 20)
+    for (let i = 5; i < 20; i++) large.write('a', `key-${i}`, undefined, i)
+    merge(merge(small, large), large)
+    assert.deepEqual([small.sum, small.isOverfull], [large.sum, false])
   })
 
   it('exchanges data proportional to the difference', () => {
@@ -133,7 +152,7 @@ describe('an observed-remove map', () => {
     const other = copyOf(map)
     for (let i = 0; i < 3; i++) map.write('a', `key-${i}`, value(0), i)
     map.write('a', 'key-9', undefined, 1)
-    const { cells, buckets } = map.answer(other.digest(), Number.POSITIVE_INFINITY)
+    const { cells, buckets } = map.answer(other.digest(false), Number.POSITIVE_INFINITY, 0)
     assert.equal(cells.length, 3)
     assert.ok(buckets.length <= 4 && buckets.every(({ dots }) => dots.length < 60))
   })
@@ -153,13 +172,29 @@ describe('an observed-remove map', () => {
     assert.equal(one.get('x')!.time, 2 * MAX_SIBLINGS - 1)
   })
 
-  it('limits writers without evicting any that has live writes', () => {
-    const map = new ObservedRemoveMap()
-    for (let i = 0; i < MAX_WRITERS; i++) map.write(`writer-${i}`, `key-${i}`, value(i), 1)
-    assert.deepEqual([map.hasCapacityFor('writer-0'), map.hasCapacityFor('another')], [true, false])
-    map.join({ key: 'x', cell: { key: 'x', writer: 'another', number: 1, time: 1, value: value(1) }, over: [] })
-    assert.deepEqual([map.size, map.seen().length], [MAX_WRITERS, MAX_WRITERS])
-    map.write('writer-0', 'key-9', undefined, 1)
-    assert.equal(map.hasCapacityFor('another'), true)
+  it('passes on a deletion through a replica that never saw the write', () => {
+    const [deleter, relay] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
+    deleter.write('a', 'x', value(1), 1)
+    const absent = copyOf(deleter)
+    deleter.write('a', 'x', undefined, 2)
+    assert.notEqual(relay.sum, deleter.sum)
+    merge(merge(relay, deleter), absent)
+    assert.deepEqual([relay.size, merge(absent, relay).size], [0, 0])
+  })
+
+  it('bounds its rows without losing a value or a deletion', () => {
+    const map = new ObservedRemoveMap(undefined, undefined, new CausalContext(16))
+    map.write('a/1/1', 'deleted', value(1), 1)
+    const absent = copyOf(map)
+    map.write('a/1/1', 'deleted', undefined, 2)
+    for (let i = 2; i < 100; i++) {
+      map.write(`a/1/${i}`, `key-${i}`, value(i), i)
+      map.context.compact()
+      assert.ok(seenBy(map).length <= 16)
+    }
+    merge(map, absent)
+    assert.deepEqual([map.size, map.get('deleted')], [98, undefined])
+    assert.deepEqual(stateOf(merge(absent, map)), stateOf(map))
+    assert.deepEqual(stateOf(copyOf(map)), stateOf(map))
   })
 })

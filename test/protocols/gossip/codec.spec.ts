@@ -6,7 +6,7 @@ import { compress } from '../../../protocols/envelope/header/compression.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { decodeGossip, encodeGossip } from '../../../protocols/gossip/codec.ts'
 import { BUCKETS, FRAME } from '../../../protocols/gossip/constants.ts'
-import type { GossipMessage, Packet, SealedPacket } from '../../../protocols/gossip/messages.ts'
+import { EXTENTS, type GossipMessage, type Packet, type SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { BatchWriter, openPacket, packetToSign, readRumours, sealPacket } from '../../../protocols/gossip/packet.ts'
 
 const head: Packet = { origin: 'peer', life: 7, number: 3, oldest: 2, time: 1_000, ttl: 30_000, fanout: 3 }
@@ -44,6 +44,7 @@ const buckets = fc
   .map((rows) => rows.sort((a, b) => a.bucket - b.bucket))
 const map = fc.constant('last-writer-wins-map/flags')
 const sum = fc.nat()
+const sums = fc.array(sum, { minLength: BUCKETS, maxLength: BUCKETS })
 const message: fc.Arbitrary<GossipMessage> = fc.oneof(
   fc.record({ kind: fc.constant('compare' as const), sum }),
   fc.record({
@@ -51,20 +52,28 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
     reply: fc.boolean(),
     lives: fc.array(fc.record({ origin: fc.string({ maxLength: 60 }), life: fc.nat(), heard: ranges }))
   }),
-  fc.record({ kind: fc.constant('map-compare' as const), map, sum }),
+  fc.record({ kind: fc.constant('map-compare' as const), map, sum, version: sum }),
+  fc.record({ kind: fc.constant('map-confirm' as const), map, version: sum }),
   fc.record({
     kind: fc.constant('map-digest' as const),
     map,
     seen,
     reply: fc.boolean(),
-    sums: fc.array(sum, { minLength: BUCKETS, maxLength: BUCKETS })
+    token: sum,
+    floor: sum,
+    sums,
+    rest: fc.oneof(sums, fc.tuple(sum))
   }),
   fc.record({ kind: fc.constant('map-changes' as const), map, changes: fc.array(change) }),
   fc.record({
     kind: fc.constant('map-census' as const),
     map,
     seen,
-    whole: fc.boolean(),
+    token: sum,
+    version: sum,
+    floor: sum,
+    ready: fc.boolean(),
+    extent: fc.constantFrom(...EXTENTS),
     buckets
   })
 )
@@ -121,7 +130,17 @@ describe('the gossip codec', () => {
 
   it('rejects a census with a duplicate bucket', () => {
     const bucket = { bucket: 7, dots: [] }
-    const census = { kind: 'map-census', map: 'm', seen: [], whole: true, buckets: [bucket, bucket] } as const
+    const census = {
+      kind: 'map-census',
+      map: 'm',
+      token: 1,
+      version: 0,
+      ready: true,
+      floor: 0,
+      seen: [],
+      extent: 'whole',
+      buckets: [bucket, bucket]
+    } as const
     const { kind, body } = encodeGossip(census)
     assert.throws(() => decodeGossip(kind, body), { code: 'ERR_MALFORMED' })
   })
