@@ -121,7 +121,9 @@ function checkInvariants(
   const all = Array.from({ length: count }, (_, i) => i)
   const good = all.filter((i) => policy === 'retry' || i % POISON !== POISON - 1)
   // Before the item that triggered 'stop', only items reported as cancelled may be missing.
-  const ended = policy === 'stop' ? [...items, ...unfinished.filter((i) => i < POISON - 1)] : items
+  // Sequence numbers also count the other callers' items, so only the failed item's position among them is known.
+  const before = unfinished.indexOf(error?.details?.['sequence'] as number)
+  const ended = policy === 'stop' ? [...items, ...all.slice(items.length, items.length + Math.max(0, before))] : items
   const expected = policy === 'stop' ? good.filter((i) => i < POISON) : good
   sim.must(ended.join() === expected.join(), 'results are complete', story)
   const code = policy === 'stop' ? 'ERR_PIPELINE' : undefined
