@@ -1,10 +1,12 @@
 import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
+import { MeshError } from '../../protocols/errors.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { Rumour } from './types.ts'
 
 /**
  * Verifies and decrypts rumours for a listener, skipping those that this node may not read. Rumours belong to nodes, so
- * they use the keys of an agent named after the peer ID.
+ * they use the keys of an agent named after the peer ID. If the origin does not supply its keys, the loop fails with
+ * `ERR_GAP`, and the next loop continues after that rumour.
  */
 export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
   readonly #rumours: AsyncIterableIterator<Rumour>
@@ -30,7 +32,9 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
       const { message, origin } = result.value
       if (!this.#unsealing.concerns(message)) return result
       const author = { peer: origin, agent: origin }
-      if (!(await this.#unsealing.openWithinBudget(message as WireMessage, this.#reader, author))) return result
+      const refusal = await this.#unsealing.openWithinBudget(message as WireMessage, this.#reader, author)
+      if (refusal === undefined) return result
+      if (refusal.code === 'ERR_PEER_UNREACHABLE') throw missingKeys(origin, refusal)
     }
   }
 
@@ -47,4 +51,9 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
     this.#ended = undefined
     return result
   }
+}
+
+function missingKeys(origin: string, cause: MeshError): MeshError {
+  const message = `A rumour cannot be read, because ${origin} did not supply its keys. Loop over the same listener to continue.`
+  return new MeshError('ERR_GAP', message, { cause, details: { origin } })
 }

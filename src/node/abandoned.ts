@@ -15,7 +15,8 @@ const KINDS = {
   publications: ['publication', `${WAIT_LONGER}, or publish and subscribe with \`durable\`.`],
   deadLetters: ['dead letter', 'Replay or drop dead letters first, or give the node a dataDir.'],
   rumours: ['rumour', 'Stop while a peer is reachable, or spread the rumours again.'],
-  mapWrites: ['map write', 'Stop while a peer is reachable, or give the node a dataDir.']
+  mapWrites: ['map write', 'Stop while a peer is reachable, or give the node a dataDir.'],
+  rateLimitKeys: ['rate-limit key', `${WAIT_LONGER}, or give the node a dataDir.`]
 } as const satisfies Record<string, readonly [noun: string, remedy: string]>
 
 /** Accepted work that is neither done, stored nor handed over, by kind. */

@@ -2,6 +2,7 @@
 
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { operationOf } from '../../protocols/jobs/operations.ts'
+import { withDeadline } from '../base/deadline.ts'
 import { CallChannel } from '../consensus/paged/call-channel.ts'
 import { latestRestore } from '../consensus/replica/store/restore-marker.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
@@ -20,6 +21,8 @@ import type { Services } from './services.ts'
 
 /** How long a stopping node waits for the rest of the messages that have begun to arrive. */
 const ARRIVAL_TIMEOUT_MS = 500
+/** How long closing links may go without progress. */
+const LINK_CLOSE_TIMEOUT_MS = 500
 const IDLE_POLL_MS = 5
 
 export class Lifecycle {
@@ -173,6 +176,7 @@ export class Lifecycle {
       await services.receiver.quiet()
       await Promise.all([services.pubsub.drained(), services.gossip.drained(), services.gossip.maps.drained()])
     } while (!this.#closing && services.delivery.abandoned.messages > 0)
+    if (!this.#closing) await services.rates.drained()
     if (!this.#closing) await services.agents.releasePlaced()
   }
 
@@ -182,7 +186,7 @@ export class Lifecycle {
   }
 
   #unfinished(): AbandonedWork {
-    const { delivery, agents, handling, gossip } = this.#services
+    const { delivery, agents, handling, gossip, rates } = this.#services
     const sent = delivery.abandoned
     const received = agents.inboxes().reduce((sum, inbox) => sum + inbox.unrepeatable, handling.unrepeatable)
     return {
@@ -190,14 +194,15 @@ export class Lifecycle {
       messages: sent.messages + received,
       publications: 0,
       rumours: gossip.abandoned,
-      mapWrites: gossip.maps.abandoned
+      mapWrites: gossip.maps.abandoned,
+      rateLimitKeys: rates.unsaved
     }
   }
 
-  /** When a backlog on any link last advanced, in monotonic ms. */
+  /** When a backlog on any link or in the broadcast last advanced, in monotonic ms. */
   get movedAt(): number {
     const links = Iterator.from(this.#services.links.all())
-    return links.reduce((at, { progress }) => Math.max(at, progress.movedAt), Number.NEGATIVE_INFINITY)
+    return links.reduce((at, { progress }) => Math.max(at, progress.movedAt), this.#services.gossip.movedAt)
   }
 
   async #idle(): Promise<void> {
@@ -280,7 +285,9 @@ export class Lifecycle {
     services.routeSync.stop()
     services.coalescer.stop()
     services.refusals.stop()
-    await services.links.stop()
+    // A silent peer never confirms the close. Stopping the host then ends its links.
+    const silence = { timeout: LINK_CLOSE_TIMEOUT_MS, movedAt: () => this.movedAt }
+    await withDeadline(services.links.stop(), services.clock, silence).catch(() => {})
     await services.datagrams?.stop().catch(failed)
     // Record the handled messages, even though their acknowledgements can no longer be sent.
     await services.receiver.quiet()

@@ -52,8 +52,8 @@ import type { Services } from './services.ts'
 const STOP_TIMEOUT_MS = 5_000
 /** Time that `stop` reserves for leaving and closing after the drain, but at most half of its timeout. */
 const LEAVE_RESERVE_MS = 1_000
-/** Without a `timeout`, closing may take this long after the drain. Several steps wait 500 ms for a silent peer. */
-const CLOSE_TIMEOUT_MS = 4_000
+/** Closing may take this long even if that overruns the `timeout`. Its steps wait up to 4.5 s for silent peers. */
+const CLOSE_TIMEOUT_MS = 5_000
 
 /** Checks the lifecycle state and arguments, then delegates to the node's services. */
 export class MeshNode implements Node {
@@ -330,14 +330,14 @@ export class MeshNode implements Node {
       const forDraining = Math.max(timeout / 2, timeout - LEAVE_RESERVE_MS)
       // A transfer gets as long as a running handler would.
       const latest = given === undefined ? clock.monotonic() + DRAIN_TIMEOUT_MS - timeout : Number.NEGATIVE_INFINITY
-      const movedAt = (): number => Math.min(latest, Math.max(this.#lifecycle.movedAt, this.#services.gossip.movedAt))
+      const movedAt = (): number => Math.min(latest, this.#lifecycle.movedAt)
       await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining, movedAt, signal }).catch(() => {})
     }
     // A start in progress must also notice the stop and release its resources.
     const failure = await withDeadline(
       Promise.all([this.#lifecycle.close(), this.#starting?.catch(() => {})]),
       clock,
-      { timeout: Math.max(given === undefined ? CLOSE_TIMEOUT_MS : LEAVE_RESERVE_MS, end - clock.monotonic()) },
+      { timeout: Math.max(CLOSE_TIMEOUT_MS, end - clock.monotonic()) },
       late
     ).then(
       () => undefined,

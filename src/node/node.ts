@@ -65,7 +65,10 @@ export interface StopOptions {
    * once, also during a drain, and `stop()` does not report what is lost.
    */
   drain?: boolean | undefined
-  /** Bounds the whole stop, in ms. By default the drain gets 24,000 if this node runs or awaits work, otherwise 4,000. */
+  /**
+   * The time for the whole stop, in ms. Default 25,000 if this node runs a handler or awaits a job, otherwise 5,000. If
+   * a peer or the disk is silent, closing may take up to 5,000 after the drain.
+   */
   timeout?: number | undefined
 }
 

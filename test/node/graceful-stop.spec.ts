@@ -120,6 +120,17 @@ describe('a graceful stop', () => {
     await abandons(node.stop(), { publications: 3 })
   })
 
+  for (const options of [{}, { timeout: 200 }]) {
+    it(`succeeds just after a peer has fallen asleep: ${JSON.stringify(options)}`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true })
+      const [node, other] = pair(mesh)
+      await other.agent('worker', { receive: () => {} })
+      await (await node.agent('planner')).send('worker', 1)
+      mesh.pause(1)
+      await node.stop(options)
+    })
+  }
+
   it('fails if the last writes cannot be stored', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })
     const [node, other] = pair(mesh)
@@ -182,6 +193,17 @@ describe('rumours', () => {
     await assert.rejects(node.gossip.spread('news', 1), { code: 'ERR_NOT_JOINED' })
     assert.deepEqual(heard, [1])
     await node.stop()
+  })
+
+  it('fail a loop once if their origin has gone with the keys', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const [node, other] = pair(mesh)
+    await node.gossip.spread('news', 'secret', { encrypt: true })
+    await node.stop()
+    const listener = other.gossip.listen('news')
+    await other.gossip.spread('news', 'plain')
+    await assert.rejects(listener.next(), { code: 'ERR_GAP' })
+    assert.equal((await listener.next()).value.message.data, 'plain')
   })
 
   it('wait for a slow listener, which fails instead of skipping any', async () => {
