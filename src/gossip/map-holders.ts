@@ -26,23 +26,25 @@ type Components = Pick<GossipComponents, 'membership' | 'links' | 'host' | 'rng'
 /** The fraction of rounds that may open a new connection, divided by the number of replicas among the neighbours. */
 const DIAL_PROBABILITY = 0.1
 
-/** Reads the membership view, and remembers the entries of failed members while links wait for them to reconnect. */
+/**
+ * Reads the membership view. It remembers the entries of a failed member while links wait for it to reconnect, and
+ * after its return until the view has its entries again.
+ */
 export class MapHolders {
   readonly #c: Components
-  readonly #failed = new Map<string, Member['entries']>()
+  readonly #failed = new Map<string, Member>()
   #isFrozen = false
 
   /** `admits` takes the ID of a map. */
   constructor(components: Components) {
     this.#c = components
     components.membership.subscribe((event) => {
-      if (event.kind !== 'member-up' && event.kind !== 'member-down') return
-      const { record, entries } = event.member
-      this.#failed.delete(record.peer)
-      if (event.kind === 'member-up' || event.reason !== 'dead') return
+      if (event.kind !== 'member-down') return
       this.#forgetGone()
-      const maps = new Map(entries.entries().filter(([key]) => key.startsWith(ENTRY_PREFIX)))
-      if (maps.size > 0) this.#failed.set(record.peer, maps)
+      const { member, reason } = event
+      const entries = new Map(member.entries.entries().filter(([key]) => key.startsWith(ENTRY_PREFIX)))
+      if (reason !== 'dead') this.#failed.delete(member.record.peer)
+      else if (entries.size > 0) this.#failed.set(member.record.peer, { ...member, entries })
     })
   }
 
@@ -60,9 +62,10 @@ export class MapHolders {
       const state = entries.get(ENTRY_PREFIX + map)?.value as ReplicaState | undefined
       if (state !== undefined && admits(peer, map)) holders.push({ peer, state, isAlive })
     }
-    for (const { record, entries, state } of membership.members()) add(record.peer, entries, state === 'alive')
     this.#forgetGone()
-    for (const [peer, entries] of this.#failed) add(peer, entries, false)
+    for (const { record, entries, state } of membership.members())
+      if (!this.#failed.has(record.peer)) add(record.peer, entries, state === 'alive')
+    for (const [peer, { entries }] of this.#failed) add(peer, entries, false)
     const rank = ({ peer, state, isAlive }: Holder): number =>
       4 * Number(isAlive) + 2 * Number(state === 'ready') + Number(host.isConnected(peer))
     return holders.sort((a, b) => rank(b) - rank(a))
@@ -87,8 +90,14 @@ export class MapHolders {
   }
 
   #forgetGone(): void {
-    if (this.#isFrozen) return
-    for (const peer of this.#failed.keys())
-      if (!this.#c.links.reconnections?.isReconnecting(peer)) this.#failed.delete(peer)
+    const { membership, links } = this.#c
+    for (const [peer, { record, version }] of this.#failed) {
+      const member = membership.member(peer)
+      const isAwaited =
+        member === undefined
+          ? this.#isFrozen || links.reconnections?.isReconnecting(peer)
+          : member.record.incarnation === record.incarnation && member.version < version
+      if (!isAwaited) this.#failed.delete(peer)
+    }
   }
 }

@@ -303,6 +303,8 @@ export class MapSync {
       if (this.map.opening !== opening) return
       this.#announcement = 'acknowledged'
       this.#step()
+      // A member that enters the view later has yet to acknowledge.
+      this.#announcement = 'due'
     }
     this.#c.membership.announced(this.#announce(), { signal: this.#stopped.signal }).then(acknowledged, () => {})
   }

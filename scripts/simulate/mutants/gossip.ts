@@ -64,6 +64,14 @@ export const gossip: readonly Mutant[] = [
     replace: 'new LastWriterWins(() => true)'
   },
   {
+    name: 'a map is ready without the contents of a replica',
+    guarantee,
+    scenario: 'gossip-maps',
+    file: 'src/gossip/map-sync.ts',
+    find: 'if (this.#hasReadyCopy || (',
+    replace: 'if (sources.length > 0 || ('
+  },
+  {
     name: 'a map write is not stored on disk',
     guarantee,
     scenario: 'gossip-maps',

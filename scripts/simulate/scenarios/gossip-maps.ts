@@ -1,5 +1,6 @@
-/** Checks that gossip maps converge, lose no writes and do not restore deleted keys. */
+/** Checks that gossip maps converge, lose no writes in faults or deployments, and do not restore deleted keys. */
 
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { GossipMap } from '../../../src/gossip/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
@@ -31,7 +32,11 @@ export const gossipMaps: Scenario = {
     const maps: GossipMap<number>[] = []
     const open = async (i: number): Promise<void> => {
       maps[i] = mesh.nodes[i]!.gossip.map<number>('flags', { durable })
-      await maps[i].ready
+      const map = maps[i]
+      const isRunning = storm.lifeOf(i)
+      // A partition makes `ready` reject, and a later one has to succeed.
+      const succeeds = (): Promise<boolean> => map.ready.then(() => true, isFinal)
+      while (!(await succeeds()) && isRunning());
     }
     // The other nodes never crash, and write throughout.
     const victims = everybody.slice(Math.ceil(nodes / 2))
@@ -64,6 +69,7 @@ export const gossipMaps: Scenario = {
       if (victims.includes(i)) sim.must((value ?? 0) >= own[i]!.saved, 'a flushed write survives a crash', details)
       else sim.must(value === own[i]!.last, "a key with a single writer has that writer's last value", details)
     }
+    await deploy(sim, mesh, maps, open)
     if (!durable) return
     const before = stateOf(maps[0]!)
     await mesh.run(Promise.all(maps.map((map) => map.flush())))
@@ -75,6 +81,33 @@ export const gossipMaps: Scenario = {
       after: stateOf(maps[0]!)
     })
   }
+}
+
+function isFinal(error: MeshError): false {
+  if (error.code === 'ERR_NOT_JOINED' || error.code === 'ERR_TIMEOUT') return false
+  throw error
+}
+
+/** Replaces every node but the seed in turn, right after it has written and deleted a key. */
+async function deploy(
+  sim: SimulationRun,
+  mesh: Mesh,
+  maps: readonly GossipMap<number>[],
+  open: (i: number) => Promise<void>
+): Promise<void> {
+  await mesh.run(Promise.all(mesh.nodes.map((node) => node.ready({ peers: maps.length - 1 }))))
+  for (let i = 1; i < maps.length; i++) {
+    await mesh.run(maps[i]!.ready)
+    maps[i]!.set(`deployed-${i}`, i)
+    maps[i]!.delete(`deployed-${i - 1}`)
+    await mesh.run(mesh.nodes[i]!.stop())
+    await mesh.advance(2_000)
+    await mesh.restart(i)
+    await mesh.run(open(i))
+    const keys = [...maps[i]!].map(([key]) => key).filter((key) => key.startsWith('deployed-'))
+    sim.must(keys.join() === `deployed-${i}`, 'a ready map has the changes made before a stop', { i, keys })
+  }
+  await agree(sim, mesh, maps)
 }
 
 /** Nodes that may crash never delete, because a key deleted before a restart may reappear. */
