@@ -91,6 +91,8 @@ export class DialScheduler {
     this.#awaited = awaited
     if (view.leaving || !view.ready) return
     this.#dials = lag > BUSY_LAG_MS ? 1 : view.options.maxDials
+    // A call must not fail for a backoff that is longer than its wait.
+    if (awaited && !this.#join.isJoined) this.#bootstrapSoon()
     if (view.steady >= this.#bootstrapAt) {
       this.#bootstrapAt = view.steady + this.#bootstrapWait()
       view.sink.push({ kind: 'read-bootstrap' })
