@@ -424,19 +424,21 @@ export class Caller {
     const { router, links, pools, stalls, resolver } = this.#components
     const { template, ticket, options } = request
     const now = links.iteration.monotonic
-    const timedOut = error !== undefined && hasCode(error, 'ERR_TIMEOUT')
+    const isTimeout = error !== undefined && hasCode(error, 'ERR_TIMEOUT')
+    // An earlier attempt may have used up the time on a path that has since been replaced.
+    const isLate = isTimeout && request.since >= member.target.pathSince
     // A timeout that the caller has shortened concerns only its own circuit.
-    const isImpatient = timedOut && options.timeout !== undefined && options.timeout < this.defaultTimeout(template)
-    const outcome = timedOut
-      ? outcomeOfTimeout(member, call, isImpatient)
-      : callOutcomeOf(error === undefined ? undefined : codeOf(error), wasThrown(error))
+    const isImpatient = isLate && options.timeout !== undefined && options.timeout < this.defaultTimeout(template)
+    let outcome: CallOutcome = 'neutral'
+    if (!isTimeout) outcome = callOutcomeOf(error === undefined ? undefined : codeOf(error), wasThrown(error))
+    else if (isLate) outcome = outcomeOfTimeout(member, call, isImpatient)
     router.ended(member, type, outcome, now, began, error)
     pools.ended(template, ticket, member)
-    if (timedOut) router.timedOut(member, timedCallOf(request), now, began)
+    if (isLate) router.timedOut(member, timedCallOf(request), now, began)
     else if (member.target.timeoutCircuits?.size) router.timeouts.ended(member.target, timedCallOf(request), outcome)
     if (outcome === 'success') stalls.progressed(template)
     // A timeout counts too, because only a worker that has many more of them than the others is ejected.
-    const isSlow = timedOut && !isImpatient && call?.started !== false && began >= member.target.pathSince
+    const isSlow = isLate && !isImpatient && call?.started !== false
     const judged = error === undefined || isSlow || (outcome === 'success' && isWorkerFault(error))
     if (judged && !isPinned(options.constraints)) router.handled(member, template, error !== undefined, now)
     if (error !== undefined) resolver.failed(member, error)
