@@ -25,8 +25,7 @@ describe('rate limits shared between processes', () => {
     await timeTokens(node, 'tiny', 2)
     await host.kill()
     await events.first(({ kind }) => kind === 'peer-left')
-    // The dead node's last pledge may still cover some requests for the whole bucket, but not four.
-    const large = Promise.all([10, 10, 10, 10].map((tokens) => node.rateLimits.acquire('wide', tokens, { wait: true })))
+    const large = node.rateLimits.acquire('wide', 10, { wait: true })
     const removed = assert.rejects(large, { code: 'ERR_NO_SUCH_BUCKET' })
     await timeTokens(node, 'wide', 3)
     await events.first((event) => event.kind === 'rate-limit-stalled' && event.id === 'wide' && event.most === 5)
@@ -34,6 +33,23 @@ describe('rate limits shared between processes', () => {
     assert.ok(seconds >= 1.95, `11 tokens in ${seconds} s exceed half of the rate`)
     node.rateLimits.remove('wide')
     await removed
+  })
+
+  it("keep each key's quota when the owner is killed, and when its successor stops", async () => {
+    const limits = { daily: { capacity: 30, refillRate: 30 / 86_400 } }
+    const remaining = async (node: Node, key: string, tokens = 1): Promise<number> =>
+      (await node.rateLimits.acquire('daily', tokens, { key })).remaining
+    await using seed = await createNode()
+    await using host = await hostProcess<Scripts>(script, { bootstrap: seed.multiaddrs.map(String) })
+    await using old = await createNode({ bootstrap: seed.multiaddrs })
+    await host.call('share', limits)
+    await share(old, limits)
+    assert.equal(await remaining(old, 'ada', 12), 18)
+    await host.kill()
+    assert.deepEqual([await remaining(old, 'ada'), await remaining(old, 'bob')], [8, 14])
+    await share(seed, limits)
+    await old.stop()
+    assert.deepEqual([await remaining(seed, 'ada', 30), await remaining(seed, 'bob', 30)], [16, 28])
   })
 
   it('apply the lower quota until its node has stopped [slow]', async () => {

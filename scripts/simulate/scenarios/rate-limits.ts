@@ -8,6 +8,7 @@ import type { Scenario } from './types.ts'
 
 const ID = 'shared'
 const KEYS = ['', 'a']
+const DAILY = { capacity: 40, refillRate: 40 / 86_400, distributed: true }
 
 interface Definition {
   capacity: number
@@ -33,16 +34,17 @@ interface Call {
   watched: TrackedPromise<Acquired>
 }
 
-/** Time for the nodes to detect a failure and for the pledges to the failed node to expire, in ms. */
+/** Time for the nodes to detect a failure and to agree on an owner, in ms. */
 const RECOVERY_MS = 5_000
 /** How long the survivors' rate is measured, in ms. */
 const MEASURE_MS = 20_000
-/** The fraction of their rate that survivors must reach. Packet loss stalls links and expires some pledges. */
+/** The fraction of their rate that survivors must reach. Packet loss stalls links and expires some grants. */
 const EFFICIENCY = 0.6
 
 /**
- * Checks a shared rate limit under loss, partitions, crashes and replacements with new identities. The nodes together
- * never exceed the lowest quota, every call settles, and the survivors keep their part of the rate.
+ * Checks shared rate limits. A graceful deployment leaves each key of a daily quota exactly what it had. Under loss,
+ * partitions, crashes and replacements with new identities, the nodes together never exceed the lowest quota, every
+ * call settles, and the survivors keep their part of the rate.
  */
 export const rateLimits: Scenario = {
   name: 'rate-limits',
@@ -52,6 +54,7 @@ export const rateLimits: Scenario = {
     const nodes = sharers + chance.below(4)
     const network = sim.network()
     const mesh = await sim.mesh({ nodes, ...network })
+    if (chance.happens(0.5)) await deploy(sim, mesh, nodes)
     const definition = anyDefinition(sim)
     const indexes = Array.from({ length: nodes }, (_, i) => i)
     // Node 0 declares the lowest quota and never stops. The spare nodes join the limit as replacements.
@@ -86,7 +89,7 @@ export const rateLimits: Scenario = {
       fleet.failed++
     }
     await storm.rage(chance.between(5_000, 15_000), work)
-    const lasting = fleet.living.map((i) => call(sim, mesh, i, { key: '', tokens: 1, wait: true }))
+    const lasting = fleet.living.map((i) => call(sim, mesh, i, { key: '', tokens: 1, wait: true, timeout: 600_000 }))
     calls.push(...lasting)
     await sim.ended(mesh, watchedOn(calls, fleet.living), 'every token request settles')
     const without = lasting.find(({ watched }) => watched.value?.granted !== true)
@@ -99,6 +102,45 @@ export const rateLimits: Scenario = {
     calls.push(...(await survive(sim, mesh, fleet, definition, share)))
     bounded(sim, calls, definition, nodes - fleet.spare.length)
   }
+}
+
+/**
+ * Stops and starts the nodes in a random order while users call, with at least one participant at all times. Node 0
+ * takes part last and never stops, because it would then have bootstrap peers.
+ */
+async function deploy(sim: SimulationRun, mesh: Mesh, nodes: number): Promise<void> {
+  const { chance } = sim
+  const join = (i: number): Promise<void> => mesh.run(mesh.nodes[i]!.rateLimits.create('daily', DAILY).ready)
+  const granted = new Map<string, number>()
+  const use = async (i: number, key: string, calls: number): Promise<void> => {
+    for (let left = calls; left > 0; left--) {
+      if (!(await mesh.nodes[i]!.rateLimits.acquire('daily', 1, { key })).granted) return
+      granted.set(key, (granted.get(key) ?? 0) + 1)
+    }
+  }
+  const running = [1]
+  await join(1)
+  for (let round = 1 + chance.below(6); round > 0; round--) {
+    const next = chance.pick([...mesh.nodes.keys()].filter((i) => i > 0 && !running.includes(i))) ?? 0
+    const starts = running.length === 1 || (next > 0 && chance.happens(0.5))
+    if (starts && running.includes(next)) break
+    const stopping = starts ? undefined : running.splice(chance.below(running.length - Number(running.includes(0))), 1)[0]!
+    const calls = running.map((i) => use(i, chance.pick(['ada', 'bob']), chance.below(12)))
+    sim.note(mesh, stopping === undefined ? `node-${next} joins the daily limit` : `node-${stopping} restarts`)
+    if (stopping === undefined) await join(next)
+    else {
+      await mesh.run(mesh.nodes[stopping]!.stop())
+      await mesh.run((await mesh.restart(stopping)).ready({ peers: nodes - 1, timeout: 50_000 }))
+    }
+    await mesh.run(Promise.all(calls))
+    if (stopping === undefined) running.splice(next === 0 ? running.length : 0, 0, next)
+  }
+  for (const key of ['ada', 'bob', 'newcomer']) {
+    await mesh.run(use(chance.pick(running), key, 2 * DAILY.capacity), { limit: 600_000 })
+    const total = granted.get(key)
+    sim.must(total === DAILY.capacity, 'a deployment neither loses nor invents tokens', { key, total })
+  }
+  for (const i of running) mesh.nodes[i]!.rateLimits.remove('daily')
 }
 
 /** Half of the limits have fewer tokens than there may be nodes. */
@@ -142,7 +184,8 @@ async function churn(
     if (how !== 'stop' || fleet.lossy) fleet.failed++
     await sim.until(mesh, 'the loss of a node is detected', () => {
       if (chance.happens(0.1)) work()
-      return ![...living, ...spare].some((i) => lists(i, victim))
+      const isCutOff = isolated.every((i) => mesh.nodes[i]!.peers().length === 0)
+      return isCutOff && ![...living, ...spare].some((i) => lists(i, victim))
     })
     if (spare.length === 0 || chance.happens(0.2)) continue
     living.push(spare.shift()!)
@@ -185,7 +228,8 @@ async function survive(
   const expected = (share * refillRate * MEASURE_MS) / 1_000
   const granted = grantedOn(living)
   sim.must(granted >= Math.floor(EFFICIENCY * expected), 'survivors keep their rate', { granted, expected, share })
-  for (const i of [...living, ...isolated]) sim.must(grantedOn([i]) > 0, 'every survivor gets a token', { node: i })
+  for (const i of living) sim.must(grantedOn([i]) > 0, 'every survivor gets a token', { node: i })
+  sim.must(grantedOn(isolated) === 0, 'a node that has lost the mesh grants nothing', { isolated })
   sim.must(large.watched.resolved || reported, 'a request above the reachable share is reported')
   return calls
 }
