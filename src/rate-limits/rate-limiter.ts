@@ -40,7 +40,7 @@ const BOUNDS = {
 } as const
 /** The default timeout of a call without `wait`. It outlasts the detection of a silent owner. */
 const ANSWER_TIMEOUT_MS = 30_000
-/** How long the last participant that stops looks for a successor whose entry is still on its way. */
+/** How long a participant that stops looks for a successor whose entry is still on its way. */
 const SUCCESSOR_MS = 1_000
 
 export class RateLimiter {
@@ -270,7 +270,7 @@ export class RateLimiter {
     this.#refusal ??= stopped
     for (const [ticket, { options }] of this.#waiting) if (options.wait) this.#giveUp(ticket, stopped)
     await this.#until(() => this.#waiting.size === 0)
-    if (this.isShared && this.#machine.isAlone && this.#machine.table.size > 0)
+    if (this.isShared && this.#machine.table.size > 0)
       await withDeadline(membership.announced(this.#announce()), clock, { timeout: SUCCESSOR_MS }).catch(() => {})
     this.handle({ kind: 'leave' })
     await this.#until(() => this.#machine.isHandedOver)
