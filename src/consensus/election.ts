@@ -21,6 +21,7 @@ export interface Candidate {
   readonly ttl: number
   /** Returns a unique ID without spaces. */
   nonce(): string
+  onLeave(left: Promise<unknown>): void
   /** Registers a callback for the agent's close. Returns a function that unregisters it. */
   onClosed(resign: () => void): () => void
 }
@@ -102,12 +103,21 @@ export class Candidacy implements Election {
 
   /** Acquires the lock, and queues again whenever it is lost. */
   async #campaign(): Promise<void> {
-    const { client, clock, name, agent, ttl } = this.#candidate
+    const { client, clock, name, agent, ttl, onLeave } = this.#candidate
     const { signal } = this.#ending
     while (!signal.aborted && !client.closed) {
       try {
         const waiter = `${this.#prefix}${++this.#attempts} ${agent}`
-        const holding = await acquire({ client, clock, name, waiter, ttl, signal, timeout: Number.POSITIVE_INFINITY })
+        const holding = await acquire({
+          client,
+          clock,
+          name,
+          waiter,
+          ttl,
+          signal,
+          onLeave,
+          timeout: Number.POSITIVE_INFINITY
+        })
         this.#lead(holding)
         await ended(holding.lost, signal)
       } catch (error) {

@@ -3,8 +3,9 @@
 import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
-import { withDeadline } from '../base/deadline.ts'
+import { atMost, withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
+import { stoppedError } from '../base/stopped-error.ts'
 import { currentRun } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { GroupClient } from './client/group-client.ts'
@@ -59,7 +60,7 @@ export interface GroupComponents {
   onAgentClosed(agent: ElectionAgent, closed: () => void): () => void
 }
 
-/** A lock or candidacy that the node releases on shutdown, after aborting its `lost` signal. */
+/** A lock, a wait for one or a candidacy. The node releases it on shutdown, after aborting any `lost` signal. */
 interface Held {
   release(timeout: number): Promise<void>
 }
@@ -71,6 +72,9 @@ export abstract class Group implements ConsensusGroup {
   readonly parts: GroupComponents
   /** Released when the node stops. */
   readonly #held = new Set<Held>()
+  /** Withdrawals from the queues of locks. An entry that stayed would be granted the lock for a whole TTL. */
+  readonly #leaving = new Set<Promise<unknown>>()
+  #isStopping = false
 
   constructor(components: GroupComponents) {
     this.name = components.name
@@ -82,16 +86,50 @@ export abstract class Group implements ConsensusGroup {
     const { wait, ttl, queues } = attemptOf(options)
     const { client, clock, nonce } = this.parts
     this.parts.allow('lock')
-    const { signal, timeout } = wait
-    const acquiring = { client, clock, name: `lock ${name}`, waiter: nonce(), ttl, signal, timeout }
+    this.#checkRunning()
+    const stopping = new AbortController()
+    const signal = wait.signal === undefined ? stopping.signal : AbortSignal.any([wait.signal, stopping.signal])
+    const { timeout } = wait
+    const acquiring = {
+      client,
+      clock,
+      name: `lock ${name}`,
+      waiter: nonce(),
+      ttl,
+      signal,
+      timeout,
+      onLeave: this.#onLeave
+    }
+    const acquired = queues ? acquire(acquiring) : tryAcquire(acquiring)
+    const pending: Held = {
+      release: async (timeout) => {
+        stopping.abort()
+        await (await acquired)?.release({ timeout })
+      }
+    }
+    this.#held.add(pending)
+    let lease: LockLease | undefined
     try {
-      const lease = await (queues ? acquire(acquiring) : tryAcquire(acquiring))
-      if (lease !== undefined) return this.#lock(name, lease)
+      lease = await acquired
     } catch (error) {
+      this.#checkRunning()
       // A caller that only tries the lock must not take a missing quorum for another holder.
       throw queues ? toLockTimeout(error, name) : error
+    } finally {
+      this.#held.delete(pending)
     }
+    this.#checkRunning()
+    if (lease !== undefined) return this.#lock(name, lease)
     throw new MeshError('ERR_LOCK_TIMEOUT', `Lock "${name}" has another holder.`, { details: { name } })
+  }
+
+  #checkRunning(): void {
+    if (this.#isStopping) throw stoppedError()
+  }
+
+  readonly #onLeave = (left: Promise<unknown>): void => {
+    this.#leaving.add(left)
+    void left.then(() => this.#leaving.delete(left))
   }
 
   #lock(name: string, holding: LockLease): ConsensusLock {
@@ -140,6 +178,7 @@ export abstract class Group implements ConsensusGroup {
       throw invalidOption('agent', 'an agent of this node')
     }
     this.parts.allow('lock')
+    this.#checkRunning()
     const { self: peer, client, clock, nonce, onAgentClosed } = this.parts
     const held: Held = { release: (timeout) => candidacy.resign({ timeout }) }
     const candidate: Candidate = {
@@ -150,6 +189,7 @@ export abstract class Group implements ConsensusGroup {
       ttl,
       name: `election ${name}`,
       agent: agent.name,
+      onLeave: this.#onLeave,
       onClosed: (closed) => {
         const leave = onAgentClosed(agent, closed)
         return () => {
@@ -227,7 +267,13 @@ export abstract class Group implements ConsensusGroup {
 
   /** Internal. Releases this node's locks and candidacies, so that waiters need not wait for them to expire. */
   async releaseLeases(timeout: number): Promise<void> {
-    await Promise.allSettled([...this.#held].map((held) => held.release(timeout)))
+    this.#isStopping = true
+    const released = Promise.allSettled([...this.#held].map((held) => held.release(timeout)))
+    await atMost(
+      released.then(() => Promise.all(this.#leaving)),
+      this.parts.clock,
+      timeout
+    )
   }
 }
 

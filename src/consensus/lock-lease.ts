@@ -124,6 +124,8 @@ interface AcquireRequest extends Pick<Held, 'isFenced'> {
   readonly signal: AbortSignal | undefined
   /** In ms. May be Infinity. */
   readonly timeout: number
+  /** Receives the withdrawal from the queue, for which a failed call does not wait. It never rejects. */
+  onLeave?(left: Promise<unknown>): void
 }
 
 /** Timeout for withdrawing from the queue. If that fails, the entry expires. */
@@ -175,8 +177,10 @@ async function request(acquiring: AcquireRequest, timeout: number): Promise<Lock
   return new LockLease({ client, clock, name, token: value, ttl, sentAt, isFenced })
 }
 
-function leave({ client, name, waiter }: AcquireRequest): Promise<unknown> {
-  return client.propose('locks', { leave: name, waiter }, { timeout: LEAVE_TIMEOUT_MS }).catch(() => {})
+function leave({ client, name, waiter, onLeave }: AcquireRequest): Promise<unknown> {
+  const left = client.propose('locks', { leave: name, waiter }, { timeout: LEAVE_TIMEOUT_MS }).catch(() => {})
+  onLeave?.(left)
+  return left
 }
 
 /** Converts `ERR_NO_QUORUM` to `ERR_LOCK_TIMEOUT`. */

@@ -158,6 +158,27 @@ describe('consensus: locks', () => {
     })
   }
 
+  it('are not granted to a node that has stopped', async () => {
+    const first = await groups[0]!.lock('x')
+    await groups[0]!.elect('leader', await mesh.nodes[0]!.agent('a'))
+    await groups[4]!.elect('leader', await mesh.nodes[4]!.agent('a'))
+    const queued = assert.rejects(groups[4]!.lock('x', { timeout: 60_000 }), { code: 'ERR_STOPPED' })
+    await mesh.advance(500)
+    const inFlight = groups[4]!.lock('y').then(
+      ({ lost }) => lost,
+      () => AbortSignal.abort()
+    )
+    await mesh.nodes[4]!.stop()
+    await queued
+    assert.equal((await inFlight).aborted, true)
+    await first.release()
+    for (const name of ['x', 'y']) await groups[3]!.lock(name, { wait: false })
+    const next = await groups[3]!.elect('leader', await mesh.nodes[3]!.agent('a'))
+    await mesh.nodes[0]!.stop()
+    await mesh.advance(3_000)
+    assert.equal(next.isLeader, true)
+  })
+
   it('are disposed of', async () => {
     let kept: ConsensusLock
     {
