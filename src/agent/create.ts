@@ -126,9 +126,9 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     keyOf: (agent) => keys.own(agent).certificate.id
   })
   caller.fetchDurations = (member, source) => void discovery.fetchDurations(member, source)
-  const monitoring = { ...components, self, instancesOf: (agent: string) => resolver.members(agent) }
-  const cycles = new CycleMonitor({ ...monitoring, receipts: sent })
-  const localState = new LocalStateMonitor(monitoring)
+  const instancesOf = (agent: string) => resolver.members(agent)
+  const cycles = new CycleMonitor({ ...components, self, instancesOf, receipts: sent })
+  const localState = new LocalStateMonitor({ ...components, self, absent: resolver.absent })
   const agents = new AgentManager({
     ...components,
     self,

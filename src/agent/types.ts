@@ -336,7 +336,8 @@ export interface AgentHandlers extends MailboxOptions, WaitOptions {
    *
    * Without a `timeout`, registration waits for as long as the control plane is forming.
    *
-   * Default false: an exactly-once message stays with one node.
+   * By default the state is local to the node, and an exactly-once commit fails with `ERR_CONFIG` while another node
+   * hosts the agent. `false` asks for one copy of the state on each node.
    *
    * @example
    * await node.agent('ledger', { receive: book, coordinated: true })

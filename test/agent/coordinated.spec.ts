@@ -9,7 +9,7 @@ import { gate } from './fixtures.ts'
 
 /** Three voters, two of which host the agent, and a producer that can reach both. */
 async function fixture(receive: (host: number) => Receiver) {
-  const world = new World({ seed: 9, latency: [1, 1] })
+  const world = new World({ seed: 9, latency: [1, 1], disks: {} })
   const { time } = world
   const labels = ['host-0', 'host-1', 'host-2']
   const voters = await Promise.all(labels.map(async (label) => (await world.identity(label)).peer))

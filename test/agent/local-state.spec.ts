@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Receiver } from '../../src/index.ts'
+import type { MeshError, Receiver } from '../../src/index.ts'
 import type { Mesh } from '../../src/testing/index.ts'
 import { eventsOf, withMesh } from './fixtures.ts'
 
@@ -13,6 +13,9 @@ function splitsOf(mesh: Mesh, i: number): () => Promise<{ agent: string; peer: s
     return events.flatMap((event) => (event.kind === 'state-split' ? { agent: event.agent, peer: event.peer } : []))
   }
 }
+
+const ONCE = { delivery: 'exactly-once', type: 'book' } as const
+const SPLIT = { code: 'ERR_CONFIG', message: /coordinated: true/ }
 
 const splitWith = (mesh: Mesh, i: number) => [{ agent: 'counter', peer: String(mesh.nodes[i]!.peerId) }]
 
@@ -60,6 +63,14 @@ describe('an agent with local state', () => {
     })
   }
 
+  test('is not reported if it is meant to be per node', async (mesh) => {
+    const splits = splitsOf(mesh, 0)
+    await mesh.nodes[1]!.agent('counter', { receive: put, coordinated: false })
+    const counter = await mesh.nodes[0]!.agent('counter', { receive: put, coordinated: false })
+    assert.equal((await counter.send('counter', 1, { ...ONCE, to: 'all' })).length, 2)
+    assert.deepEqual([await splits(), await counter.state.get('total')], [[], 1])
+  })
+
   test('is not reported after it has closed', async (mesh) => {
     const splits = splitsOf(mesh, 0)
     const counter = await mesh.nodes[0]!.agent('counter', { receive: put })
@@ -84,5 +95,69 @@ describe('an agent with local state', () => {
     for (const name of ['stateless', 'coordinated', 'placed']) await user.send(name, 1, { to: 'all' })
     await mesh.nodes[2]!.placement.move('placed', voters[1]!, { group: groups[2]! })
     for (const ofNode of splits) assert.deepEqual(await ofNode(), [])
+  })
+})
+
+describe('an exactly-once commit to local state', () => {
+  const test = (title: string, work: (mesh: Mesh) => Promise<void>) =>
+    it(title, () => withMesh({ nodes: 3, disks: true, controlPlane: { voters: [0] } }, work))
+
+  for (const by of ['message', 'handler'] as const) {
+    test(`is refused at once beside another host, if the ${by} asks for it`, async (mesh) => {
+      let runs = 0
+      const swallow: Receiver = async (message, ctx) => {
+        runs++
+        await Promise.resolve(put(message, ctx)).catch(() => {})
+      }
+      const options = by === 'handler' ? ({ delivery: 'exactly-once' } as const) : {}
+      const hosts = await Promise.all(
+        [1, 2].map((i) => mesh.nodes[i]!.agent('ledger', { receive: [swallow, options] }))
+      )
+      for (const sender of [await mesh.nodes[0]!.agent('till'), hosts[0]!])
+        await assert.rejects(sender.send('ledger', 1, by === 'message' ? ONCE : {}), SPLIT)
+      assert.deepEqual(
+        [runs, ...(await Promise.all(hosts.map(({ state }) => state.get('total'))))],
+        [2, undefined, undefined]
+      )
+    })
+  }
+
+  for (const kind of ['receive', 'handle'] as const) {
+    test(`fails the job of a ${kind} handler without a retry`, async (mesh) => {
+      let runs = 0
+      const book: Receiver = (message, ctx) => ++runs && put(message, ctx)
+      for (const i of [1, 2]) await mesh.nodes[i]!.agent('ledger', { [kind]: { book } })
+      const till = await mesh.nodes[0]!.agent('till')
+      const { id } = await till.send('ledger', 1, { ...ONCE, durable: 'replicated' })
+      await assert.rejects(mesh.nodes[0]!.jobs.result('ledger', id), (error: MeshError) =>
+        SPLIT.message.test(error.message)
+      )
+      assert.equal(runs, 1)
+    })
+  }
+
+  test('counts a reconnecting host, until it is gone', async (mesh) => {
+    await mesh.nodes[2]!.agent('ledger', { receive: put })
+    const ledger = await mesh.nodes[1]!.agent('ledger', { receive: put })
+    mesh.partition([0, 1], [2])
+    await mesh.advance(15_000)
+    await assert.rejects(ledger.send('ledger', 1, ONCE), SPLIT)
+    await mesh.advance(70_000)
+    await ledger.send('ledger', 1, ONCE)
+  })
+
+  test('counts neither a draining host nor an instance that only sends', async (mesh) => {
+    const slow: Receiver = (message, ctx) => mesh.sleep(3_000).then(() => put(message, ctx))
+    const sender = await mesh.nodes[0]!.agent('ledger')
+    await mesh.nodes[1]!.agent('ledger', { receive: slow })
+    const running = sender.send('ledger', 1, ONCE)
+    await mesh.advance(500)
+    const next = await mesh.nodes[2]!.agent('ledger', { receive: put })
+    const stopped = mesh.nodes[1]!.stop()
+    await mesh.advance(500)
+    await sender.send('ledger', 1, ONCE)
+    assert.equal(await next.state.get('total'), 1)
+    assert.equal((await running).attempts, 1)
+    await stopped
   })
 })

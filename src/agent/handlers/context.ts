@@ -45,6 +45,8 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   #adopter: Inbound | undefined
   /** An exactly-once job has a commit that is stored or in flight. */
   #hasCommitted = false
+  /** The handler was registered as exactly-once. */
+  isExactlyOnce = false
   settled = false
   /** The message was acknowledged or committed, and no aborted signal can have cut the handler short. */
   handled = false
@@ -237,6 +239,12 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
     this.inbound.job?.handlerActed()
     if (this.settled || this.#hasCommitted) throw settledAlready()
+    const isExactlyOnce = this.isExactlyOnce || this.message.guarantee?.mode === 'exactly-once'
+    const split = isExactlyOnce && changes?.length > 0 ? this.#host.state.splitError?.() : undefined
+    if (split !== undefined) {
+      this.refuse(split)
+      throw split
+    }
     if (this.inbound.job !== undefined) return this.#commitJob(this.inbound.job, transaction, changes, options?.result)
     // From here on, neither the handler nor its timeout may settle the message.
     this.settled = true
@@ -426,6 +434,11 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
     if (job.isParked) await job.whenResumed()
     if (!job.commitsOnce) return this.#use.transaction.commitJob(job, changes, result)
     if (this.call.finished) throw settledAlready()
+    const split = changes?.length > 0 ? this.#host.state.splitError?.() : undefined
+    if (split !== undefined) {
+      this.call.fail(split)
+      throw split
+    }
     const { coordinator } = this.#host.state.stateBackend
     const guard: CommitGuard | undefined = coordinator && ((store) => this.#storeOnce(job, coordinator, store))
     try {

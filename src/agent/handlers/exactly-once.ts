@@ -2,9 +2,6 @@
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Random } from '../../base/core/machine.ts'
-import { backoff } from '../../base/core/retry.ts'
-import { sleep } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
@@ -15,19 +12,13 @@ import { Transaction } from '../state/transaction.ts'
 import type { AgentState, CommitOptions, Context, Receiver, StateChange } from '../types.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
 import { HandlerCalls } from './handler-calls.ts'
+import { backOff } from './reruns.ts'
 import type { Steps } from './steps.ts'
 
 export interface ExactlyOnceHost extends ContextHost {
-  readonly random: Random
   /** Set if the agent's state and delivery log are replicated. */
   readonly coordinator: Coordinator | undefined
 }
-
-/** Maximum runs of a handler for one message. A rerun conflicts only with commits that ignore its key locks. */
-const MAX_RUNS = 32
-/** The range of the backoff between runs. A read and a commit normally take under 1 ms. */
-const FIRST_DELAY_MS = 1
-const MAX_DELAY_MS = 64
 
 /** A handler as `ReceiverQueue` calls it, with the queue's own context. */
 export type Runner = (message: Message, context: ReceiveContext) => Promise<void>
@@ -38,6 +29,7 @@ export function exactlyOnce(handler: Receiver, host: ExactlyOnceHost): Runner {
   return async (_message, context) => {
     // The handler may commit synchronously. Let the queue install its `committed` callback first.
     await undefined
+    context.isExactlyOnce = true
     const locks = keyLocksOf(host, context)
     try {
       if (coordinator === undefined) await repeat(handler, host, context, locks)
@@ -75,13 +67,7 @@ async function repeat(
       if (deliveryRecord !== undefined && !context.settled) await context.complete(deliveryRecord, [])
       return
     }
-    if (runs === MAX_RUNS)
-      throw new MeshError(
-        'ERR_CONFLICT',
-        `The commit conflicted with other commits in all ${runs} runs of the handler.`
-      )
-    const delay = backoff(FIRST_DELAY_MS, runs - 1, MAX_DELAY_MS) * host.random()
-    if (runs > 1) await sleep(host.clock, delay)
+    await backOff(host, runs)
     if (!context.settled) await locks.lock(transaction.lastReads)
     if (context.settled) return
   }

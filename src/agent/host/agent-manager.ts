@@ -159,7 +159,7 @@ export class AgentManager {
     if (isEnabled(placed)) local.placed = this.#placed(local, shared!.parts)
     else registry.add(local)
     this.#local.set(agent, local)
-    local.unwatchState = localState.watch(name, state)
+    local.unwatchState = localState.watch(name, state, coordinated === false)
     try {
       if (local.placed === undefined) await this.#announce(local, options)
       else await withDeadline(this.#offered(local), clock, options)
@@ -309,6 +309,7 @@ export class AgentManager {
    * running handlers may still call them. A placed agent first moves to a standby. Resolves when the peers know.
    */
   async withdrawAll(): Promise<void> {
+    this.#components.localState.isDraining = true
     const all = [...this.#local.values()]
     const placed = all.filter((local) => local.placed !== undefined)
     await Promise.all([

@@ -2,6 +2,7 @@
 
 import { decodeData, encodeData } from '../../../protocols/envelope/data.ts'
 import type { Payload } from '../../../protocols/envelope/message/message.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import type { AgentState, StateChange } from '../types.ts'
@@ -20,6 +21,8 @@ export class AgentStateStore implements AgentState {
   readonly prefix: string
   /** Called when the agent reads or changes its state. */
   onUse: (() => void) | undefined
+  /** Returns an error while a commit would change only one of the agent's copies. */
+  splitError: (() => MeshError | undefined) | undefined
 
   constructor(agent: string, stateBackend: StateBackend) {
     this.stateBackend = stateBackend

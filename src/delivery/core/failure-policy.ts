@@ -133,6 +133,7 @@ const SETBACKS: readonly Setback[] = [
   ['ERR_UNREPRESENTABLE', 'invalid'],
   ['ERR_INVALID_MESSAGE', 'invalid'],
   ['ERR_UNSUPPORTED', 'invalid'],
+  ['ERR_CONFIG', 'invalid'],
   ['ERR_FORBIDDEN', 'invalid'],
   ['ERR_UNTRUSTED', 'invalid']
 ]

@@ -145,10 +145,11 @@ describe('the coordinated exactly-once mode', () => {
     assert.equal(await counter.state.get('total'), 3)
   })
 
-  it('is not enabled merely by a control plane', async () => {
+  it('leaves each node its own state with coordinated: false', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 2, controlPlane: { voters: [0, 1, 2] } })
     const counters: Agent[] = []
-    for (const node of mesh.nodes) counters.push(await node.agent('counter', { receive: [add, EXACTLY_ONCE] }))
+    for (const node of mesh.nodes)
+      counters.push(await node.agent('counter', { receive: [add, EXACTLY_ONCE], coordinated: false }))
     const sender = await mesh.nodes[0]!.agent('sender')
     const peer = mesh.nodes[1]!.peerId
     await sender.send({ name: 'counter', peer }, 3, EXACTLY_ONCE)

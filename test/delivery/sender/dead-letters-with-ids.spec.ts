@@ -10,12 +10,12 @@ const outcome = (promise: Promise<Receipt | undefined>): Promise<string | undefi
 
 describe('a dead letter with a caller-supplied id', () => {
   for (const durable of [false, true]) {
-    describe(durable ? 'on disk' : 'in memory', () => {
+    describe(durable ? 'durable' : 'not durable', () => {
       const order = { id: 'order-7', delivery: 'exactly-once', durable } as const
 
       /** Creates the dead letter. From then on, `willing` controls the worker. */
       async function fixture(willing: boolean) {
-        const mesh: Mesh = await createMesh({ nodes: 2, disks: durable })
+        const mesh: Mesh = await createMesh({ nodes: 2, disks: true })
         const [here, there] = mesh.nodes
         const handled: number[] = []
         let may = false

@@ -107,7 +107,8 @@ export class Workers {
   /** `node.agent()` resolves only once the peers have answered, so a punctual worker passes its handlers to it. */
   async #register(worker: Worker, lateBy: number): Promise<void> {
     const node = this.#mesh.nodes[worker.node]!
-    const agent = await node.agent(AGENT, lateBy > 0 ? { receive: { ping: () => {} } } : this.#createHandlers(worker))
+    const handlers = lateBy > 0 ? { receive: { ping: () => {} } } : this.#createHandlers(worker)
+    const agent = await node.agent(AGENT, { ...handlers, coordinated: false })
     if (lateBy > 0) {
       await this.#mesh.sleep(lateBy)
       if (worker.state !== 'up') return

@@ -21,6 +21,7 @@ export class Worker {
     const run = worker.#run.bind(worker)
     const options = { concurrency: CONCURRENCY }
     worker.#agent = await node.agent(AGENT, {
+      coordinated: false,
       receive: {
         flaky: [run, options],
         rejected: [run, options],
