@@ -35,6 +35,7 @@ _OUTAGE_CODES = frozenset(
     {
         *("ERR_OVERLOADED", "ERR_STOPPED", "ERR_BOOTSTRAP", "ERR_LINK_CLOSED", "ERR_PEER_UNREACHABLE"),
         *("ERR_NO_QUORUM", "ERR_NOT_LEADER", "ERR_PROPOSAL_LOST", "ERR_INTERRUPTED", "ERR_WORKER_LOST"),
+        "ERR_NOT_JOINED",
     }
 )
 _BYTES = "application/octet-stream"

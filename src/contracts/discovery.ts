@@ -33,7 +33,7 @@ export interface DiscoveryComponents extends CatalogComponents {
   host: Pick<Host, 'peer' | 'learn'>
   clock: Clock
   links: Links
-  router: Pick<Router, 'group'>
+  router: Pick<Router, 'group' | 'has'>
   placedHosts: PlacedHosts
   absentHosts: AbsentHosts
   emit(event: ContractEvent): void
@@ -105,7 +105,13 @@ export class Discovery {
   async discover(source: string | undefined, given: DiscoveryQuery, options: WaitOptions): Promise<AgentDescription[]> {
     checkWait(options)
     checkWaitKeys(options)
-    return withDeadline(this.#collect(toQuery(source, given), new Set(given.details)), this.#components.clock, options)
+    const { membership, router, clock } = this.#components
+    const query = toQuery(source, given)
+    const collect = (): Promise<AgentDescription[]> => this.#collect(query, new Set(given.details))
+    // An agent that is asked for by name and is known can be described without the rest of the mesh.
+    const isKnown = query.names?.every((name) => router.has(name)) === true
+    const joined = isKnown ? undefined : membership.whenJoined(options)
+    return withDeadline(joined?.then(collect) ?? collect(), clock, options)
   }
 
   /**

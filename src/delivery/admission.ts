@@ -30,6 +30,8 @@ export type Obstacle =
   | 'instance-lost'
   /** Every matching instance is on a host that is reconnecting. */
   | 'reconnecting'
+  /** No matching instance is known, but this node has not joined the mesh. */
+  | 'not-joined'
   /** No matching instance is known, or all their circuits are open. A lookup may find another one. */
   | 'not-found'
 
@@ -58,5 +60,7 @@ export function admit(
   if (member !== undefined) return member
   if (isLimited && router.throttled(name, type, now, route)) return 'throttled'
   if (resolver.placed.lacksHost(name, wanted)) return 'between-hosts'
-  return resolver.awaitsReturn(name, route, template.operation) ? 'reconnecting' : 'not-found'
+  if (resolver.awaitsReturn(name, route, template.operation)) return 'reconnecting'
+  // The leader of a replicated job has a quorum, and waits for workers without a limit.
+  return resolver.awaitsJoin(name, wanted) && !isReplicated(template) ? 'not-joined' : 'not-found'
 }

@@ -17,12 +17,11 @@ import { estimateSize } from './core/view/encoded-size.ts'
 import { JoinDiagnostics } from './join-diagnostics.ts'
 import { OverlayLinks } from './overlay-links.ts'
 import { RecordSigner } from './record-signer.ts'
-import type { Distances, Membership, MembershipInit, Pinning } from './types.ts'
+import { type Distances, JOIN_TIMEOUT_MS, type Membership, type MembershipInit, type Pinning } from './types.ts'
 import { Waiters } from './waiters.ts'
 
 const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
-const JOIN_TIMEOUT_MS = 5_000
 const JOIN_ADVICE =
   'Start or connect a node at one of its bootstrap addresses. To found a new mesh, start every listed node, or start one without `bootstrap`.'
 
@@ -56,6 +55,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   #isResolving = false
   /** Monotonic ms. */
   #startedAt = 0
+  /** Until this monotonic time, a call may be waiting for the join. */
+  #neededUntil = Number.NEGATIVE_INFINITY
   #running = false
   /** Incremented at each start and stop, so that the results of earlier asynchronous work are ignored. */
   #generation = 0
@@ -209,13 +210,20 @@ export class MembershipDriver implements Membership, Pinning, Distances {
 
   whenJoined({ timeout = JOIN_TIMEOUT_MS, signal }: WaitBounds = {}): Promise<void> | undefined {
     if (this.#isJoined) return undefined
+    if (Number.isFinite(timeout)) this.#needJoin(timeout)
     const waiting = new AbortController()
     const joined = this.#joinWaiters.until(() => this.#isJoined, { signal: waiting.signal })
     const bounds = { signal, timeout: Number.isFinite(timeout) ? timeout : undefined }
     return withDeadline(joined, this.#init.clock, bounds, () => this.notJoined()).finally(() => waiting.abort())
   }
 
+  #needJoin(ms: number): void {
+    this.#neededUntil = Math.max(this.#neededUntil, this.#init.clock.monotonic() + ms)
+  }
+
   notJoined(): MeshError {
+    // The caller waits with this error at hand, or will probably try again.
+    this.#needJoin(JOIN_TIMEOUT_MS)
     const { attempts } = this.joinStatus()
     const message = ['This node has not joined the mesh, or has lost its peers.', ...attempts, JOIN_ADVICE].join(' ')
     return new MeshError('ERR_NOT_JOINED', message, { details: { attempts } })
@@ -414,7 +422,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
       const interval = tickInterval(this.#options)
       this.#tickAfter(clock.align?.(interval) ?? interval)
       this.#signer.refresh()
-      this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due), awaited: !this.#waiters.isEmpty })
+      const awaited = this.#isJoined ? !this.#waiters.isEmpty : clock.monotonic() < this.#neededUntil
+      this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due), awaited })
       this.#recheckWaiters()
     })
   }

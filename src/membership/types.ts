@@ -6,6 +6,9 @@ import type { BootstrapSource } from './bootstrap.ts'
 import type { MembershipOptions } from './core/options.ts'
 import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
 
+/** How long a call waits for the node to join by default. */
+export const JOIN_TIMEOUT_MS = 5_000
+
 /** The membership view as higher layers use it. */
 export interface Membership {
   readonly self: MemberRecord
@@ -36,16 +39,11 @@ export interface Membership {
    * `ERR_NOT_JOINED` after `timeout`, by default 5 s.
    */
   whenJoined(options?: WaitBounds): Promise<void> | undefined
+  /** The error of `whenJoined`, which names the bootstrap addresses that have not been reached. */
+  notJoined(): MeshError
   /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
   subscribe(listener: (event: MembershipEvent) => void): () => void
 }
-
-/**
- * Holds the calls that would do harm on the empty view of a node that has yet to reach its bootstrap peers. The promise
- * resolves once the node has joined, has given up after a few seconds, or has stopped. All callers share that one wait.
- * The result is undefined after it, and on a node that has nothing to wait for.
- */
-export type FirstJoin = () => Promise<void> | undefined
 
 /** The measure of distance for every choice among peers. */
 export interface Distances {

@@ -45,6 +45,7 @@ export class Monitoring implements LinkHandler {
 
   async observe(): Promise<MeshObserver> {
     const { Observer } = await this.#load()
+    await this.#components.membership.whenJoined()
     const lease = await this.lease()
     const observer = new Observer(lease.collector, this.#components.clock, lease.release)
     await lease.collector.answered

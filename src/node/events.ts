@@ -38,8 +38,6 @@ export type NodeEventBody =
   | ({ kind: 'reachability' } & Reachability)
   /** No bootstrap address could be reached; the node keeps trying. */
   | { kind: 'bootstrap-failed'; code: string; message: string }
-  /** Publications, shared maps or rate limits have waited in vain for the first join, and go on without peers. */
-  | { kind: 'join-failed'; message: string }
   /** The control socket could not be opened, so `phoenix` commands cannot reach this node. */
   | { kind: 'control-unavailable'; code: string; message: string }
   /** Spans could not be exported. Emitted again only after an export has succeeded. */

@@ -38,7 +38,6 @@ export class Lifecycle {
     this.#services = services
     this.#readiness = new ReadinessTracker(services)
     this.joinGate = new NodeJoinGate(services, this.#readiness)
-    services.firstJoin = () => this.joinGate.firstJoin()
   }
 
   /** `node` answers the control socket. Without it, none is opened. */
@@ -249,7 +248,6 @@ export class Lifecycle {
     await services.pubsub.stop().catch(failed)
     await services.gossip.stop().catch(failed)
     services.rates.stop()
-    this.joinGate.stop()
     services.discovery.stop()
     services.monitoring.stop()
     services.sealing.stop()

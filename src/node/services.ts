@@ -37,7 +37,6 @@ import type { LinkTable } from '../links/link-table.ts'
 import { reportAbsences } from '../membership/absences.ts'
 import { createMembership } from '../membership/create.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
-import type { FirstJoin } from '../membership/types.ts'
 import type { RequestResponse } from '../messaging/calls/request-response.ts'
 import { createMessageBuilder } from '../messaging/create.ts'
 import type { MessageBuilder } from '../messaging/outgoing/message-builder.ts'
@@ -149,8 +148,6 @@ export class Services {
   readonly decoding: DecodeBudget
   readonly tracer: NodeTracer
   readonly monitoring: Monitoring
-  /** Set by the lifecycle, which owns the join gate. */
-  firstJoin: FirstJoin = () => undefined
 
   constructor(config: NodeConfig, platform: Platform) {
     const { network, clock, rng } = platform
@@ -182,7 +179,6 @@ export class Services {
       tracer: this.tracer,
       identity: platform.identity,
       gate: network.gate,
-      firstJoin: () => this.firstJoin(),
       store: () => persistence.store,
       spills: () => persistence.spills,
       state: () => persistence.state
@@ -281,9 +277,7 @@ export class Services {
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers
     this.gossip = createGossip(config, { ...networkTier, neighbours: () => this.overlay.neighbours })
-    const first =
-      config.bootstrap.length === 0 && config.bootstrapFile === undefined && !config.libp2p?.peerDiscovery?.length
-    this.rates = new RateLimitDriver({ ...networkTier, first })
+    this.rates = new RateLimitDriver(networkTier)
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({
       ...deliveryTier,

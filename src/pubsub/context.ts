@@ -66,6 +66,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const publisher = new Publisher({
     self,
     clock,
+    membership,
     codec,
     order,
     limits,

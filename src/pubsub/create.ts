@@ -30,7 +30,7 @@ interface Config {
 
 interface Components
   extends FeatureContext<PubSubEvent | StorageEvent>,
-    Pick<PubSubComponents, 'broadcast' | 'links' | 'membership' | 'firstJoin' | 'directory'> {
+    Pick<PubSubComponents, 'broadcast' | 'links' | 'membership' | 'directory'> {
   order: CausalDriver
   router: Router
   messageBuilder: MessageBuilder
@@ -57,7 +57,6 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const decoder = new StandaloneDecoder()
   const pubsub = new PubSub({
     membership,
-    firstJoin: components.firstJoin,
     directory: components.directory,
     links,
     broadcast,

@@ -46,16 +46,22 @@ export class PublishAckTracker {
 
   /** `target` is a number of subscriptions, or all that are known when the message is dispatched. */
   async publish(message: Message, target: number | 'known', options: PublishOptions): Promise<PublishResult> {
-    const { clock, publisher, routes, limits } = this.#c
+    const { clock, publisher, routes, limits, membership, rendezvous } = this.#c
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const publication = publisher.encode(message)
     const { topic } = publication
+    if (!membership.isJoined && !isOrdered(message) && options.durable !== 'replicated')
+      publication.awaitsJoin = target === 'known' ? 'always' : 'first'
     const wanted = target === 'known' ? 0 : target
     const reach = new PendingPublish(message.id, topic, wanted, clock, limits.grace)
     const expire = (): void => {
-      const cause = this.#c.rendezvous.awaitsJoin
-        ? ' The node has not joined the mesh yet.'
-        : (reach.transfer?.describe?.() ?? '')
+      const lacksSubscribers = reach.transfer === undefined && !membership.isJoined
+      if (lacksSubscribers || rendezvous.join.holds(publication)) {
+        reach.settled.reject(membership.notJoined())
+        publisher.release(publication)
+        return
+      }
+      const cause = reach.transfer?.describe?.() ?? ''
       const missed = reach.wanted > 0 ? `did not reach ${reach.wanted} subscriptions` : 'was not dispatched'
       reach.fail(reach.late, `The publication to "${topic}" ${missed} within ${timeout} ms.${cause}`)
     }
@@ -164,7 +170,7 @@ export class PublishAckTracker {
       const once = this.#present(view.table.match(topic)).map(({ peer }) => peer)
       const reliable = view.reliableOf(topic).map(({ peer }) => peer)
       left = once.length + reliable.length
-      if (wantsKnown) reach.wanted = publisher.known(topic)
+      if (wantsKnown) reach.wanted = publisher.known(topic, publication.ways) + publication.local
       tokens.once = acknowledgements.ask(once, onAcknowledged)
       tokens.reliable = acknowledgements.ask(reliable, onAcknowledged)
     }

@@ -6,10 +6,11 @@ import { MeshError } from '../../protocols/errors.ts'
 import { afterTimeLeft } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import type { Membership } from '../membership/types.ts'
 import { currentRun } from '../messaging/trace-context.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import type { PubSubLimits } from './common/limits.ts'
-import { Publication, type Tokens } from './common/publication.ts'
+import { Publication, type Tokens, type WayName } from './common/publication.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { Transit } from './common/transit.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
@@ -26,6 +27,7 @@ import type { TopicRoute, TopicRoutes, WaySender } from './topic-routes.ts'
 export interface PublisherComponents {
   readonly self: string
   readonly clock: Clock
+  readonly membership: Pick<Membership, 'isJoined' | 'notJoined'>
   readonly codec: MessageCodec
   readonly order: CausalDriver | undefined
   readonly limits: PubSubLimits
@@ -34,11 +36,15 @@ export interface PublisherComponents {
   readonly routes: TopicRoutes
   readonly transit: Transit
   readonly deadlocks: Deadlocks
-  readonly rendezvous: Pick<Rendezvous, 'holds' | 'awaitsJoin'>
+  readonly rendezvous: Pick<Rendezvous, 'awaitsListed' | 'join'>
 }
 
 /** Estimated memory overhead of a buffered publication. */
 const WAITING_OVERHEAD = 128
+/** A publication that waits for the join takes the local ways at once, and the others afterwards. */
+const LOCAL_WAYS: readonly WayName[] = ['local', 'reliable-local']
+const OTHER_WAYS: readonly WayName[] = ['log', 'direct', 'broadcast', 'reliable', 'queue']
+const OUTAGE_POLL_MS = 250
 
 /** Encodes each message once for all local and remote receivers, and sends batches at the end of the event-loop iteration. */
 export class Publisher {
@@ -48,6 +54,8 @@ export class Publisher {
   readonly #c: PublisherComponents
   /** Created when the first publication has to wait. */
   #buffer: PublishBuffer | undefined
+  /** The number of buffered publications that local subscribers have yet to get. A later one must not overtake them. */
+  #owedLocally = 0
   /** The senders that may have an open batch. */
   readonly #unflushed: WaySender[] = []
   /** The number of the next flush. */
@@ -88,9 +96,9 @@ export class Publisher {
   }
 
   /** The number of announced subscriptions to the topic. Throws `ERR_INVALID_TOPIC`. */
-  known(topic: string): number {
+  known(topic: string, ways?: readonly WayName[]): number {
     let known = 0
-    for (const { sender, targets } of this.#c.routes.of(topic).legs) known += sender.subscribers?.(targets) ?? 0
+    for (const { sender, targets } of this.#c.routes.of(topic, ways).legs) known += sender.subscribers?.(targets) ?? 0
     return known
   }
 
@@ -109,6 +117,8 @@ export class Publisher {
     try {
       const route = this.#c.routes.of(topicOf(message))
       const publication = this.#encode(message, route.topic, scratch)
+      // Subscribers that acknowledge get a durable publication from the log after the join.
+      if (!this.#c.membership.isJoined && options.durable !== true) publication.awaitsJoin = 'first'
       if (this.#tryDispatch(route, publication)) return this.#result(message, publication)
       return this.#resultOnceDispatched(message, this.#wait(route, publication, options))
     } finally {
@@ -158,18 +168,37 @@ export class Publisher {
   timeLeftFor(publication: Publication, timeout: number): number {
     return (
       this.#c.transit.timeLeftToSend(this.awaited(publication), timeout) ||
-      this.outages.timeLeft(this.#routeOf(publication))
+      this.outages.timeLeft(this.#routeOf(publication)) ||
+      (this.#c.view.hasAbsent && this.#c.rendezvous.join.holds(publication) ? OUTAGE_POLL_MS : 0)
     )
   }
 
-  #tryDispatch(route: TopicRoute, publication: Publication): boolean {
-    if (this.#buffer?.holds(route.topic) || !this.#canSend(route, publication)) return false
-    this.#dispatch(route, publication)
-    return true
+  /** Ends a publication's wait for the join. This node's queue groups and log readers still get it. */
+  release(publication: Publication): void {
+    publication.awaitsJoin = 'over'
+    this.pump()
   }
 
-  get #obstacle(): string {
-    return this.#c.rendezvous.awaitsJoin ? 'for the node to join the mesh' : 'for subscribers that apply backpressure'
+  /** Whether the node is still unjoined, and nobody has taken the publication or would take it. */
+  #isInVain(route: TopicRoute, { awaitsJoin, local }: Publication): boolean {
+    if (awaitsJoin === undefined || this.#c.membership.isJoined || local > 0) return false
+    return !route.legs.some(
+      ({ sender, targets }) => sender.name !== 'log' || sender.serves?.(targets) || sender.absentBacklog?.(targets)
+    )
+  }
+
+  /** Returns whether the local subscribers can take the publication now, ahead of the other ways. */
+  #maySplit(publication: Publication): boolean {
+    const { legs } = this.#c.routes.of(publication.topic, LOCAL_WAYS)
+    return this.#owedLocally === 0 && legs.every(({ sender, targets }) => sender.canTake(targets, publication))
+  }
+
+  /** Throws `ERR_NOT_JOINED`. */
+  #tryDispatch(route: TopicRoute, publication: Publication): boolean {
+    if (this.#buffer?.holds(route.topic) || !this.#canSend(route, publication)) return false
+    if (this.#isInVain(route, publication)) throw this.#c.membership.notJoined()
+    this.#dispatch(route, publication)
+    return true
   }
 
   #routeOf({ topic, ways }: Publication): TopicRoute {
@@ -178,7 +207,9 @@ export class Publisher {
 
   /** Whatever makes this false calls `pump` when it clears. */
   #canSend(route: TopicRoute, publication: Publication): boolean {
-    if (route.held || this.#c.order?.full === true || this.#c.rendezvous.holds(route.topic)) return false
+    const { order, rendezvous } = this.#c
+    if (rendezvous.join.holds(publication)) return false
+    if (route.held || order?.full === true || rendezvous.awaitsListed(route.topic)) return false
     for (const { sender, targets } of route.steps) if (!sender.canTake(targets, publication)) return false
     return !(this.#c.view.hasAbsent && this.outages.holds(route))
   }
@@ -192,19 +223,21 @@ export class Publisher {
     return publication
   }
 
-  /** Throws `ERR_BACKPRESSURE` or `ERR_QUEUE_FULL`. */
+  /** Throws `ERR_BACKPRESSURE`, `ERR_NOT_JOINED` or `ERR_QUEUE_FULL`. */
   #wait(
     route: TopicRoute,
     publication: Publication,
     options: PublishOptions,
     defaultTimeout?: number
   ): Promise<Publication> {
-    const { clock, limits, deadlocks, transit } = this.#c
+    const { clock, limits, deadlocks, transit, membership, rendezvous, routes } = this.#c
     const { topic, size } = publication
+    const isUnjoined = publication.awaitsJoin !== undefined
     if (options.timeout === 0) {
+      if (rendezvous.join.holds(publication)) throw membership.notJoined()
       throw new MeshError(
         'ERR_BACKPRESSURE',
-        `The publication to "${topic}" would have to wait ${this.#obstacle}. Retry later or pass a timeout above 0.`
+        `The publication to "${topic}" would have to wait for subscribers that apply backpressure. Retry later or pass a timeout above 0.`
       )
     }
     const { timeout = defaultTimeout ?? blockTimeoutOf(route, publication), signal } = options
@@ -212,7 +245,13 @@ export class Publisher {
     const { promise, resolve, reject } = Promise.withResolvers<Publication>()
     const buffer = (this.#buffer ??= new PublishBuffer(limits.waitingBytes))
     const waiter = deadlocks.waiterOf(publication.source, currentRun())
+    const isSplit = isUnjoined && this.#maySplit(publication)
+    let hasLeft = false
     const leave = (): void => {
+      if (hasLeft) return
+      hasLeft = true
+      if (!isSplit) this.#owedLocally--
+      if (isUnjoined) rendezvous.join.waiting--
       buffer.cancel(waiting)
       waiter.delete(waiting)
     }
@@ -235,17 +274,26 @@ export class Publisher {
       },
       resume: () => {
         leave()
-        resolve(this.#dispatch(this.#routeOf(publication), publication))
+        const current = this.#routeOf(publication)
+        if (this.#isInVain(current, publication)) reject(membership.notJoined())
+        else resolve(this.#dispatch(current, publication))
       },
       fail: cancel
     }
     buffer.enter(waiting)
+    if (isUnjoined) rendezvous.join.waiting++
+    if (isSplit) {
+      publication.ways = OTHER_WAYS
+      for (const { sender, targets } of routes.of(topic, LOCAL_WAYS).legs) sender.add(targets, publication)
+    } else this.#owedLocally++
     const expire = () =>
       cancel(
-        new MeshError(
-          'ERR_TIMEOUT',
-          `The publication to "${topic}" timed out after waiting ${timeout} ms ${this.#obstacle}.${transit.describe(this.awaited(publication))}`
-        )
+        rendezvous.join.holds(publication)
+          ? membership.notJoined()
+          : new MeshError(
+              'ERR_TIMEOUT',
+              `The publication to "${topic}" timed out after waiting ${timeout} ms for subscribers that apply backpressure.${transit.describe(this.awaited(publication))}`
+            )
       )
     const timeLeft = (): number => (options.timeout === undefined ? this.timeLeftFor(publication, timeout!) : 0)
     const timer = timeout === undefined ? undefined : afterTimeLeft(clock, timeout, timeLeft, expire)

@@ -4,6 +4,7 @@ import { fitsShare } from '../base/core/flow/fair-share.ts'
 import { isOAuthName } from '../base/core/oauth-name.ts'
 import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'
+import { handled } from '../base/deadline.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
 import type { SubscribeOptions, Subscription, SubscriptionLag } from './common/types.ts'
 import { HandlerLetters, type HandlerLettersComponents } from './handler-letters.ts'
@@ -15,7 +16,9 @@ import type { Way, WayContext } from './way.ts'
 
 type SubscriptionKind = 'local' | 'reliable' | 'log' | 'queue' | 'replicated'
 
-export interface SubscriptionsComponents extends HandlerLettersComponents, Pick<WayContext, 'codec' | 'rendezvous'> {
+export interface SubscriptionsComponents
+  extends HandlerLettersComponents,
+    Pick<WayContext, 'codec' | 'rendezvous' | 'membership'> {
   /** The way that opens each kind of subscription. */
   readonly ways: Readonly<Record<SubscriptionKind, Required<Pick<Way, 'subscribe'>>>>
   /** Every subscription also reads the consensus groups, whatever its kind. */
@@ -70,11 +73,22 @@ export class Subscriptions {
     // Broadcasts reach the other at-most-once subscriptions from outside the view.
     const isListed = kindOf(options) !== 'local' || channelOfPattern(pattern) === undefined
     const announceAll = isListed ? this.#listing(subscription, announce) : announce
-    subscription.ready = groups.join(subscription, options, announceAll)
+    const announced = groups.join(subscription, options, announceAll)
     // Awaiting `ready` is optional.
-    subscription.ready.catch((error) => failed?.(error))
+    announced.catch((error) => failed?.(error))
+    // The voters serve a replicated subscription, so their answer is enough.
+    const needsJoin = !this.#c.membership.isJoined && options.durable !== 'replicated'
+    subscription.ready = needsJoin ? handled(this.#joined(subscription, announced)) : announced
     opened()
     return subscription
+  }
+
+  /** Waits until the mesh has the announcement. The subscription stays open after `ERR_NOT_JOINED`. */
+  async #joined({ pattern, signal }: OpenSubscription, announced: Promise<void>): Promise<void> {
+    const { membership, rendezvous } = this.#c
+    await Promise.all([announced, membership.whenJoined({ signal })])
+    await membership.announced(membership.version, { signal })
+    await rendezvous.listed(pattern)
   }
 
   /** Lists the subscription for publishers outside the view, and extends `announce` to wait for them. */

@@ -53,6 +53,7 @@ const WIDEN_INTERVAL_MS = 2_000
 export class Resolver {
   readonly placed: PlacedHosts
   readonly absent: AbsentHosts
+  readonly membership: Pick<Membership, 'isJoined' | 'whenJoined' | 'notJoined'>
   readonly #components: ResolverComponents
   readonly #lookups = new Map<string, Promise<void>>()
   /** Temporary routes that have not expired. */
@@ -65,6 +66,7 @@ export class Resolver {
     this.#components = components
     this.placed = components.placedHosts
     this.absent = components.absentHosts
+    this.membership = components.membership
   }
 
   /** Like `find`, but waits for the next host of a placed agent. Also rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
@@ -122,6 +124,14 @@ export class Resolver {
     return this.absent.awaited(name, constraints, operation).length > 0
   }
 
+  /** Whether no matching instance is known, and that proves nothing because this node has not joined the mesh. */
+  awaitsJoin(name: string, constraints?: RouteConstraints): boolean {
+    const { membership, router, host, foreign } = this.#components
+    if (membership.isJoined || router.hosts(name, constraints)) return false
+    const peer = constraints?.peer
+    return peer === undefined || (peer !== host.peer && foreign.at(peer) === undefined)
+  }
+
   /** Whether work that waits for `peer` could move to a steady instance on another node. */
   hasAlternative(route: Route, constraints: RouteConstraints | undefined, peer: string): boolean {
     const { router, clock, reconnections } = this.#components
@@ -136,7 +146,8 @@ export class Resolver {
 
   /** Whether a name without a known instance certainly has none. */
   get complete(): boolean {
-    return !this.#components.membership.partial
+    const { isJoined, partial } = this.#components.membership
+    return isJoined && !partial
   }
 
   /**

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { createNode, type Node, type NodeEvent, type Subscription } from '../../src/index.ts'
+import { createNode, type Node, type Subscription } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { freePort } from '../kit/free-port.ts'
 import { until } from '../kit/until.ts'
@@ -7,6 +7,7 @@ import { routerTo } from '../network/router.ts'
 
 const SHARED = { capacity: 10, refillRate: 0.001, distributed: true }
 const AT_LEAST_ONCE = { delivery: 'at-least-once' } as const
+const NOT_JOINED = { code: 'ERR_NOT_JOINED' }
 
 function collect(subscription: Subscription): unknown[] {
   const received: unknown[] = []
@@ -16,24 +17,12 @@ function collect(subscription: Subscription): unknown[] {
   return received
 }
 
-function failuresOf(node: Node): string[] {
-  const messages: string[] = []
-  void (async () => {
-    for await (const event of node.events() as AsyncIterable<NodeEvent>) {
-      if (event.kind === 'join-failed') messages.push(event.message)
-    }
-  })()
-  return messages
-}
-
 /** A node whose bootstrap address is refused until `openSeed` has started a seed that knows the given peer. */
 async function createEarlyNode() {
   const port = await freePort()
   const node = await createNode({ bootstrap: [`/ip4/127.0.0.1/tcp/${port}`], logger: false })
   async function openSeed(peer: Node) {
     const seed = await createNode({ listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap: peer.multiaddrs, logger: false })
-    // Until the seed has joined, its view lacks the peer, and so would the view of a node that joins through it.
-    await seed.ready()
     const router = await routerTo(String(seed.multiaddrs[0]), port)
     return { [Symbol.asyncDispose]: () => seed.stop().finally(() => router[Symbol.dispose]()) }
   }
@@ -50,16 +39,15 @@ describe('calls before the first join', () => {
 
     await using early = await createEarlyNode()
     const { agent } = early
-    const failures = failuresOf(early.node)
     const abort = new AbortController()
     const first = agent.publish('orders', 1)
     const aborted = agent.publish('orders', 'aborted', { signal: abort.signal })
     const published = Promise.all([first, agent.publish('orders', 2, AT_LEAST_ONCE), agent.publish('orders', 3)])
     abort.abort()
     await assert.rejects(aborted, { code: 'ERR_ABORTED' })
-    await assert.rejects(agent.publish('orders', 'late', { timeout: 1 }), /waiting 1 ms for the node to join/)
-    await assert.rejects(agent.publish('orders', 'late', { ...AT_LEAST_ONCE, timeout: 1 }), /not joined the mesh/)
-    await assert.rejects(agent.publish('orders', 'hasty', { timeout: 0 }), { code: 'ERR_BACKPRESSURE' })
+    await assert.rejects(agent.publish('orders', 'late', { timeout: 1 }), NOT_JOINED)
+    await assert.rejects(agent.publish('orders', 'late', { ...AT_LEAST_ONCE, timeout: 1 }), NOT_JOINED)
+    await assert.rejects(agent.publish('orders', 'hasty', { timeout: 0 }), NOT_JOINED)
 
     await using _seed = await early.openSeed(reader)
     assert.deepEqual(
@@ -69,7 +57,6 @@ describe('calls before the first join', () => {
     await agent.publish('orders', 4, { timeout: 0 })
     await until('the publications', () => received.every(({ length }) => length >= 4))
     assert.deepEqual(received, new Array(3).fill([1, 2, 3, 4]))
-    assert.deepEqual(failures, [])
   })
 
   it('fetch the contents of a map and a set, and share a used-up quota', async () => {
@@ -117,40 +104,167 @@ describe('calls before the first join', () => {
     await rejected
   })
 
+  it('wait on a node whose bootstrap peer is joining too, and so does ready()', async () => {
+    await using host = await createNode({ logger: false })
+    const greeted: unknown[] = []
+    await host.agent('greeter', { receive: { greet: ({ data }) => void greeted.push(data) } })
+    await using middle = await createEarlyNode()
+    await using node = await createNode({ bootstrap: middle.node.multiaddrs, logger: false })
+    const agent = await node.agent('caller')
+    await until('the peer', () => node.peers().length === 1)
+    await assert.rejects(node.ready({ timeout: 100 }), /reached, but that node has not joined either/)
+    const calls = Promise.all([agent.send('greeter', 1, { type: 'greet' }), node.discover({ name: 'greeter' })])
+    await using _seed = await middle.openSeed(host)
+    assert.equal((await calls)[1].length, 1)
+    await node.ready()
+    await until('the message', () => greeted.length === 1)
+  })
+
+  it('succeed once nodes with the same list have all started', async () => {
+    const ports = [await freePort(), await freePort()]
+    const start = (port: number): Promise<Node> =>
+      createNode({ listen: [`127.0.0.1:${port}`], bootstrap: ports.map((each) => `localhost:${each}`), logger: false })
+    await using first = await start(ports[0]!)
+    await assert.rejects(first.discover({}, { timeout: 50 }), NOT_JOINED)
+    await using second = await start(ports[1]!)
+    await Promise.all([first, second].map((node) => node.ready({ timeout: 20_000 })))
+  })
+
   it('are not held on a node that is its own bootstrap peer', async () => {
     const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
     await using node = await createNode({ listen: [address], bootstrap: [address], logger: false })
     await (await node.agent('shop')).publish('orders', 1, { timeout: 0 })
   })
+})
 
-  it('go on alone after one wait and one event', async () => {
-    await using mesh = await createMesh({ nodes: 2 })
-    mesh.partition([0], [1])
-    const node = await mesh.restart(1)
-    const failures = failuresOf(node)
-    const agent = await node.agent('shop')
-    const received = collect(agent.subscribe('orders'))
-    const limit = node.rateLimits.create('model', SHARED)
-    let isReady = false
-    const ready = limit.ready.then(() => (isReady = true))
-    const published = Promise.all([agent.publish('orders', 1), agent.publish('orders', 2, AT_LEAST_ONCE)])
-    await mesh.advance(3_500)
-    assert.deepEqual([received, failures, isReady], [[], [], false])
+/** Node 1 restarts while node 0 does not answer. */
+async function createCutOff(options: { disks?: boolean } = {}) {
+  const mesh = await createMesh({ nodes: 2, ...options })
+  const handled: unknown[] = []
+  const charge = ({ data }: { data?: unknown }): void => void handled.push(data)
+  const remote = await mesh.nodes[0]!.agent('billing', { receive: { charge }, handle: { charge } })
+  await mesh.nodes[1]!.stop()
+  mesh.pause(0)
+  const node = await mesh.restart(1)
+  const agent = await node.agent('shop', { handle: { echo: ({ data }) => data } })
+  return { mesh, node, agent, remote, handled, [Symbol.asyncDispose]: () => mesh.stop() }
+}
 
-    await mesh.run(Promise.all([published, ready]))
-    await agent.publish('orders', 3, { timeout: 0 })
-    await node.gossip.map('flags').ready
-    await mesh.advance(10_000)
-    assert.deepEqual(received, [1, 2, 3])
-    assert.equal(failures.length, 1)
-    assert.match(failures[0]!, /reached no peer .* Bootstrap /)
+describe('a node that has not joined', () => {
+  const CHARGE = { type: 'charge' }
+
+  it('fails the calls that depend on the mesh after a wait, and never makes them later', async () => {
+    await using cut = await createCutOff()
+    const { mesh, node, agent, remote, handled } = cut
+    const received = collect(remote.subscribe('orders', AT_LEAST_ONCE))
+    const began = mesh.now
+    const calls: Promise<unknown>[] = [
+      agent.request('billing', 1, CHARGE),
+      agent.send('billing', 2, CHARGE),
+      agent.send('billing', 3, { ...CHARGE, delivery: 'at-most-once' }),
+      agent.send('billing', 4, { ...CHARGE, ...AT_LEAST_ONCE }),
+      agent.send('billing', 5, { ...CHARGE, ...AT_LEAST_ONCE, key: 'a' }),
+      agent.send('billing', 6, { ...CHARGE, ...AT_LEAST_ONCE, key: 'a' }),
+      agent.send('billing', 7, { ...CHARGE, ...AT_LEAST_ONCE, timeout: 4_000 }),
+      agent.publish('orders', 8),
+      agent.publish('orders', 9, AT_LEAST_ONCE),
+      agent.publish('orders', 10, { waitFor: { subscribers: 1 } }),
+      agent.subscribe('refunds').ready,
+      node.discover(),
+      node.observe()
+    ]
+    const failures = calls.map(async (call, i) => {
+      await assert.rejects(call, NOT_JOINED, `call ${i}`)
+      assert.ok(mesh.now - began >= 4_000 && mesh.now - began < 6_000, `call ${i} took ${mesh.now - began} ms`)
+    })
+    await mesh.run(Promise.all(failures))
+    mesh.resume(0)
+    await mesh.advance(30_000)
+    assert.deepEqual([handled, received], [[], []])
   })
 
-  it('are not held on a node that has joined and then lost its peers', async () => {
+  for (const options of [{ delivery: 'at-most-once' }, AT_LEAST_ONCE, { ...AT_LEAST_ONCE, key: 'a' }] as const) {
+    it(`sends in order once it joins, and then knows which agents are missing: ${JSON.stringify(options)}`, async () => {
+      await using cut = await createCutOff()
+      const { mesh, node, agent, handled } = cut
+      const send = (data: number): Promise<unknown> => agent.send('billing', data, { ...CHARGE, ...options })
+      const sent = [send(1), send(2), node.ready().then(() => send(3))]
+      const missing = [agent.send('nobody', 0, options), agent.request('nobody', 0)]
+      const refused = missing.map((call) => assert.rejects(call, { code: 'ERR_NO_RESPONDERS' }))
+      await mesh.advance(500)
+      mesh.resume(0)
+      await mesh.run(Promise.all([...sent, ...refused]))
+      await mesh.advance(1_000)
+      assert.deepEqual(handled, [1, 2, 3])
+    })
+  }
+
+  it('serves its own agents and subscribers at once', async () => {
+    await using cut = await createCutOff()
+    const { mesh, node, agent } = cut
+    const received = [{}, AT_LEAST_ONCE].map((options) => collect(agent.subscribe('orders', options)))
+    const queued = collect(agent.subscribe('orders', { queue: 'packers' }))
+    const began = mesh.now
+    assert.equal((await agent.request('shop', 'hello', { type: 'echo' })).data, 'hello')
+    assert.equal((await node.discover({ name: 'shop' })).length, 1)
+    const first = agent.publish('orders', 1)
+    const acknowledged = assert.rejects(agent.publish('orders', 2, AT_LEAST_ONCE), NOT_JOINED)
+    await mesh.advance(10)
+    assert.deepEqual([received, mesh.now - began < 100], [new Array(2).fill([1, 2]), true])
+
+    await mesh.run(Promise.all([first, acknowledged]))
+    await agent.publish('orders', 3, { timeout: 0 })
+    await assert.rejects(agent.publish('refunds', 4), NOT_JOINED)
+    await mesh.advance(1_000)
+    assert.deepEqual([...received, queued], new Array(3).fill([1, 2, 3]))
+  })
+
+  it('gives a publication to each local and remote subscriber once', async () => {
+    await using cut = await createCutOff()
+    const { mesh, agent, remote } = cut
+    const kinds = [{}, AT_LEAST_ONCE, { queue: 'packers' }]
+    const received = [...kinds.map((kind) => remote.subscribe('orders', kind)), agent.subscribe('orders')].map(collect)
+    const published = agent.publish('orders', 1, AT_LEAST_ONCE)
+    await mesh.advance(500)
+    mesh.resume(0)
+    assert.equal((await mesh.run(published)).subscribers, 4)
+    await mesh.advance(10_000)
+    assert.deepEqual(received, new Array(4).fill([1]))
+  })
+
+  it('stores durable messages and publications at once, and delivers them after the join', async () => {
+    await using cut = await createCutOff({ disks: true })
+    const { mesh, agent, remote, handled } = cut
+    const received = collect(remote.subscribe('orders', AT_LEAST_ONCE))
+    await mesh.advance(1_000)
+    const stored = [
+      agent.send('billing', 1, { ...CHARGE, durable: true }),
+      agent.publish('orders', 2, { durable: true })
+    ]
+    await mesh.run(Promise.all(stored), { limit: 500 })
+    await mesh.advance(20_000)
+    mesh.resume(0)
+    await mesh.advance(30_000)
+    assert.deepEqual([handled, received], [[1], [2]])
+  })
+
+  it('is also one that has lost its peers, where an acknowledged publication outlasts a short outage', async () => {
     await using mesh = await createMesh({ nodes: 2 })
+    const subscription = (await mesh.nodes[0]!.agent('audit')).subscribe('orders', AT_LEAST_ONCE)
+    await subscription.ready
+    const received = collect(subscription)
     const agent = await mesh.nodes[1]!.agent('shop')
     mesh.partition([0], [1])
-    await mesh.advance(20_000)
+    await mesh.advance(10_000)
     await agent.publish('orders', 1, { timeout: 0 })
+    const published = agent.publish('orders', 2, AT_LEAST_ONCE)
+    await mesh.advance(20_000)
+    mesh.heal()
+    assert.equal((await mesh.run(published)).subscribers, 1)
+    assert.deepEqual(received, [1, 2])
+
+    mesh.partition([0], [1])
+    await mesh.advance(600_000)
+    await assert.rejects(mesh.run(agent.publish('orders', 3, AT_LEAST_ONCE)), NOT_JOINED)
   })
 })

@@ -34,7 +34,8 @@ describe('the join gate', () => {
     mesh.pause(0)
     await mesh.restart(1)
     const node = await mesh.restart(2)
-    await node.ready()
+    await mesh.advance(1_000)
+    assert.equal(node.peers().length, 1)
     assert.deepEqual(admitted(node, ['*']), [])
     mesh.resume(0)
     await mesh.run(gateOf(node).hold(['*'])!)
@@ -46,9 +47,8 @@ describe('the join gate', () => {
     mesh.partition([0], [1])
     const node = await mesh.restart(1)
     await node.agent('greeter', GREETER)
-    await mesh.run(gateOf(node).hold(['*']) ?? Promise.resolve())
-    const served: MeshNeed[] = [['greeter'], ['*'], 'peers']
-    assert.deepEqual(admitted(node, ...served, ['other'], ['tools.*'], 'voters'), served)
+    const served: MeshNeed[] = [['greeter'], 'peers']
+    assert.deepEqual(admitted(node, ...served, ['other'], ['*'], ['tools.*'], 'voters'), served)
     await gateOf(node).check()
   })
 

@@ -57,6 +57,7 @@ class SpreadMembership implements Membership, Pinning {
   readonly self: MemberRecord
   partial = false
   readonly crowded = false
+  readonly isJoined = true
   readonly #rumours: Rumours
   readonly #members = new Map<string, KnownMember>()
   readonly #listeners = new Set<(event: MembershipEvent) => void>()
@@ -73,6 +74,12 @@ class SpreadMembership implements Membership, Pinning {
       this.#meet(other)
     }
     rumours.views.set(peer, this)
+  }
+
+  whenJoined(): undefined {}
+
+  notJoined(): never {
+    throw new Error('The node has joined.')
   }
 
   #meet(other: SpreadMembership): void {
@@ -250,7 +257,6 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
     const pubsub = new PubSub({
       admission: ALLOW_ALL,
       membership,
-      firstJoin: () => undefined,
       directory,
       links,
       broadcast,

@@ -54,7 +54,8 @@ export class RequestRouter {
       try {
         return (waits ? await this.#awaitOffer(request) : undefined) ?? (await this.#resolve(request, avoid))
       } catch (failure) {
-        const absent = hasCode(failure, 'ERR_NO_RESPONDERS') && (waited || this.#wasHosted(request))
+        const isUnknown = hasCode(failure, 'ERR_NO_RESPONDERS') || hasCode(failure, 'ERR_NOT_JOINED')
+        const absent = isUnknown && (waited || this.#wasHosted(request))
         if (request.options.stage === undefined || !(absent || hasCode(failure, 'ERR_CIRCUIT_OPEN'))) throw failure
         this.#expected.add(request.template)
         await this.#stall(request, failure)
@@ -129,6 +130,16 @@ export class RequestRouter {
         this.#needsLost(request)
       throw isRefused && hasCode(error, 'ERR_NO_RESPONDERS') ? absentHandlerError(template) : error
     }
+    if (options.timeout === undefined && request.timeout !== undefined)
+      request.deadline = clock.monotonic() + request.timeout
+  }
+
+  /** A default timeout starts again afterwards. */
+  async #awaitJoin(request: OutgoingRequest): Promise<void> {
+    const { resolver, clock } = this.#components
+    const { options, deadline } = request
+    const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
+    await resolver.membership.whenJoined({ timeout, signal: options.signal })
     if (options.timeout === undefined && request.timeout !== undefined)
       request.deadline = clock.monotonic() + request.timeout
   }
@@ -247,6 +258,9 @@ export class RequestRouter {
         case 'reconnecting':
           await this.#awaitReturn(request, member === 'instance-lost' ? wanted : route)
           break
+        case 'not-joined':
+          await this.#awaitJoin(request)
+          return this.#resolve(request, avoid)
         case 'not-found':
           if (hasWaited) throw router.hosts(name, route) ? circuitOpenError(name) : noMatchError(name)
           await this.#withinTimeout(request, (bounds) => resolver.resolve(name, route, bounds))

@@ -6,6 +6,7 @@ import { withDeadline } from '../../base/deadline.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { isAway } from '../../links/core/peer-state.ts'
 import type { StreamLink } from '../../links/link.ts'
+import { JOIN_TIMEOUT_MS } from '../../membership/types.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { SettledReceipt } from '../../messaging/outgoing/receipt.ts'
@@ -39,7 +40,7 @@ interface Drainable {
 export class AtMostOnce {
   readonly #components: SendingComponents
   readonly #local = new LocalWindow(LOCAL_MESSAGES)
-  /** The sends that wait for a reconnecting host, and their bytes by agent. */
+  /** The sends that wait for a reconnecting host or for the join, and their bytes by agent. */
   readonly #waiting = new Set<Promise<void>>()
   readonly #waitingBytes = new Map<string, number>()
   #isStopped = false
@@ -65,8 +66,8 @@ export class AtMostOnce {
     const member = admit(this.#components, 'at-most-once', template, wanted, route)
     if (typeof member === 'string') {
       const kept = this.#keep(data, deadlines)
-      return member === 'instance-lost' || member === 'reconnecting'
-        ? this.#postOnReturn(template, kept, overrides, deadlines)
+      return member === 'instance-lost' || member === 'reconnecting' || member === 'not-joined'
+        ? this.#postOnReturn(member, template, kept, overrides, deadlines)
         : this.#postLater(member, route, template, kept, overrides, deadlines)
     }
     router.unanswered(member)
@@ -116,19 +117,21 @@ export class AtMostOnce {
 
   /** A stall resumes its items synchronously, so a later send cannot overtake this one. */
   async #postOnReturn(
+    obstacle: Obstacle,
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
     deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
-    const { stalls, pools, clock } = this.#components
+    const { stalls, pools, clock, resolver } = this.#components
     const { name } = template
     const bytes = this.#reserve(template, data)
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const place = { ticket: pools.nextTicket(), since: clock.monotonic(), wanted: overrides?.constraints }
     const item = { template, ...place, attempts: 1, failedOn: undefined, gone: false }
     const isDefault = overrides?.timeout === undefined
-    const absent = (): MeshError => reconnectingError(name)
+    const absent = (): MeshError =>
+      obstacle === 'not-joined' ? resolver.membership.notJoined() : reconnectingError(name)
     const leave = (): void => {
       if (!item.gone) this.#charge(name, -bytes)
       item.gone = true
@@ -145,7 +148,8 @@ export class AtMostOnce {
       resolve()
     }
     stalls.add(item, { resume, expire: () => reject(absent()) }, absent())
-    const until = isDefault ? Number.POSITIVE_INFINITY : deadlines.until
+    const patience = obstacle === 'not-joined' ? JOIN_TIMEOUT_MS : Number.POSITIVE_INFINITY
+    const until = isDefault ? place.since + patience : deadlines.until
     const waiting = this.#awaitCapacity(promise, overrides, { ...deadlines, until }, undefined, absent)
     this.#waiting.add(waiting)
     try {
@@ -163,7 +167,7 @@ export class AtMostOnce {
   #reserve({ name, attributes }: Template, data: unknown): number {
     const { messageBuilder, limits } = this.#components
     if ((this.#waitingBytes.get(name) ?? 0) >= limits.linkQueueBytes) {
-      const summary = `Too many messages wait for the host of agent "${name}", which is reconnecting.`
+      const summary = `Too many messages wait for the host of agent "${name}", which is reconnecting or not reached yet.`
       throw new MeshError('ERR_QUEUE_FULL', `${summary} Await earlier sends before sending more.`)
     }
     const draft = new Draft(attributes)

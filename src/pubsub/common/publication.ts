@@ -34,6 +34,8 @@ export class Publication {
   ways: readonly WayName[] | undefined
   /** The names of queue groups that must not get it. */
   skippedQueues: readonly string[] | undefined
+  /** Set if the node had not joined the mesh. It waits for any join, during the wait for the first, or no longer. */
+  awaitsJoin: 'always' | 'first' | 'over' | undefined
   /** Set if receivers must acknowledge it. */
   tokens: Tokens | undefined
   /** The encoded causal stamp, which all copies share. */

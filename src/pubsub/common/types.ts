@@ -16,7 +16,7 @@ import type { LetterReader } from '../../delivery/sender/dead-letters/dead-lette
 import type { DeadLetterQueue } from '../../delivery/sender/dead-letters/dead-letters.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
-import type { Distances, FirstJoin, Membership, Pinning } from '../../membership/types.ts'
+import type { Distances, Membership, Pinning } from '../../membership/types.ts'
 import type { PublishResult, WaitOptions } from '../../messaging/types.ts'
 import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Spill } from '../../storage/spill/chained-spill-queue.ts'
@@ -46,7 +46,6 @@ export interface MessageCodec {
 
 export interface PubSubComponents {
   membership: Membership & Pinning & Distances
-  firstJoin: FirstJoin
   directory: Pick<Directory, 'locate'>
   links: Links & WindowSizing
   broadcast: Broadcast

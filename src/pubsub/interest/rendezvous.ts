@@ -1,4 +1,4 @@
-/** Holds publications until their subscribers are in the view: at the first join, and in a mesh larger than the view. */
+/** Holds publications until their subscribers are in the view, in a mesh larger than the view. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeMeet, encodeMeet } from '../../../protocols/subscriber-listings/codec.ts'
@@ -12,6 +12,7 @@ import type { Link, LinkHandler } from '../../links/types.ts'
 import type { PubSubComponents } from '../common/types.ts'
 import { TopicCache } from '../core/cache.ts'
 import type { InterestView } from './interest-view.ts'
+import { JoinHold } from './join-hold.ts'
 import { ListingExchange, reply } from './listing-exchange.ts'
 import { OwnListing } from './own-listing.ts'
 import { PinnedPublishers, type PinnedPublishersComponents } from './pinned-publishers.ts'
@@ -46,6 +47,7 @@ export class Rendezvous implements LinkHandler {
   readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing])
   /** Whether some node's view has been full. */
   active = false
+  readonly join: JoinHold
   readonly #c: RendezvousComponents
   readonly #exchange: ListingExchange
   readonly #own: OwnListing
@@ -60,12 +62,11 @@ export class Rendezvous implements LinkHandler {
   #round: Timer | undefined
   #unsubscribe: (() => void) | undefined
   #stopped = false
-  /** The state of the wait for the first join, which the first publication begins. */
-  #join: 'unasked' | 'awaited' | 'over' = 'unasked'
 
   constructor(components: RendezvousComponents) {
     const { membership, links } = components
     this.#c = components
+    this.join = new JoinHold(components)
     this.#cleared = new TopicCache(components.cachedTopics)
     const exchange = (this.#exchange = new ListingExchange({
       ...components,
@@ -172,9 +173,13 @@ export class Rendezvous implements LinkHandler {
     void this.#publishers.connect(publisher)
   }
 
-  /** Pins the topic's listed subscribers, and returns whether its publications must wait for them. */
+  /** Whether the topic may have subscribers that this node has yet to learn of. */
   holds(topic: string): boolean {
-    if (this.#join !== 'over' && this.#awaitJoin()) return true
+    return !this.#c.membership.isJoined || this.awaitsListed(topic)
+  }
+
+  /** Pins the topic's listed subscribers, and returns whether its publications must wait for them. */
+  awaitsListed(topic: string): boolean {
     if (!this.active || this.#stopped) return false
     if (this.#filling !== undefined) return true
     const { table } = this.#exchange
@@ -187,25 +192,10 @@ export class Rendezvous implements LinkHandler {
     return isHeld
   }
 
-  /** Returns whether publications must wait for the first join. */
-  #awaitJoin(): boolean {
-    if (this.#join === 'awaited') return true
-    const joined = this.#c.firstJoin()
-    this.#join = joined === undefined ? 'over' : 'awaited'
-    void joined?.then(() => {
-      this.#join = 'over'
-      this.#c.released()
-    })
-    return joined !== undefined
-  }
-
-  get awaitsJoin(): boolean {
-    return this.#join === 'awaited'
-  }
-
   /** Whether publications may be waiting for subscribers outside the view. Each waits for a limited time. */
   get isHolding(): boolean {
-    return this.awaitsJoin || this.#filling !== undefined || this.#subscribers.isHolding
+    const isUnjoined = this.join.waiting > 0 && !this.#c.membership.isJoined
+    return isUnjoined || this.#filling !== undefined || this.#subscribers.isHolding
   }
 
   /** The number of subscribers that a stopping node still waits to meet. */
@@ -248,7 +238,6 @@ export class Rendezvous implements LinkHandler {
 
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#join = 'over'
     this.#round?.cancel()
     this.#unsubscribe?.()
     this.#filled()

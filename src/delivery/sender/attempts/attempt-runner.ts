@@ -14,6 +14,7 @@ import {
 import { plural } from '../../../base/plural.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
 import { Wakeup } from '../../../base/wakeup.ts'
+import { JOIN_TIMEOUT_MS } from '../../../membership/types.ts'
 import type { CallOutcome } from '../../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../../routing/core/refused-hosts.ts'
 import { ANY_INSTANCE, type Member } from '../../../routing/core/target-group.ts'
@@ -157,8 +158,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   /** The error for a caller whose timeout has passed. A message that no pool has accepted is then never sent. */
   timedOut(send: S, timeout: number | undefined): MeshError | undefined {
-    if (send.state !== 'ready' || this.#mayWait(send) || send.attempt !== undefined || !this.awaitsReturn(send))
-      return send.stillTravelling(timeout)
+    if (!this.#isUnsent(send) || !this.awaitsReturn(send))
+      return this.#failIfUnjoined(send) ?? send.stillTravelling(timeout)
     const error = reconnectingError(send.template.name)
     this.giveUp(send, error, undefined)
     return error
@@ -192,9 +193,29 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     // An instance id is valid for one run, so only an outage can bring that instance back.
     const forGood = send.constraints?.instance !== undefined && send.attempt?.loss !== 'silent'
     if (this.awaitsReturn(send)) this.#stall(send, error)
+    else if (!this.#mayWait(send) && hasCode(error, 'ERR_NOT_JOINED')) this.#awaitJoin(send, error)
     else if (!this.#mayWait(send)) this.giveUp(send, error, undefined)
     else if (forGood && !send.template.durable && hasCode(error, 'ERR_NO_RESPONDERS')) this.judge(send, 'shed', error)
     else this.#stall(send, error)
+  }
+
+  /** The stall keeps the order of the messages. No pool has accepted this one, so it leaves no dead letter. */
+  #awaitJoin(send: S, error: unknown): void {
+    const { clock } = this.#components
+    this.#stall(send, error)
+    clock.after(Math.max(0, send.since + JOIN_TIMEOUT_MS - clock.monotonic()), () => this.#failIfUnjoined(send))
+  }
+
+  #failIfUnjoined(send: S): MeshError | undefined {
+    const { resolver } = this.#components
+    if (!this.#isUnsent(send) || !resolver.awaitsJoin(send.template.name, send.wanted)) return undefined
+    const error = resolver.membership.notJoined()
+    this.giveUp(send, error, undefined)
+    return error
+  }
+
+  #isUnsent(send: S): boolean {
+    return send.state === 'ready' && !this.#mayWait(send) && send.attempt === undefined
   }
 
   turnedAway(send: S, error: unknown): void {

@@ -108,6 +108,7 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     const { name } = template
     const again = (): void => this.find(send)
     if (obstacle === 'instance-lost') this.#owner.notFound(send, reconnectingError(name))
+    else if (obstacle === 'not-joined') this.#owner.notFound(send, resolver.membership.notJoined())
     else if (obstacle === 'throttled') {
       send.accepted = true
       resolver.onSlot(name, limitTypeOf(template), route, again, senderOf(template.attributes))

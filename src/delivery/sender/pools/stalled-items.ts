@@ -38,7 +38,7 @@ export interface StallOwner<T> {
 export interface StalledItemsComponents {
   readonly clock: Clock
   readonly router: Router
-  readonly resolver: Pick<Resolver, 'resolve' | 'widen' | 'absent'>
+  readonly resolver: Pick<Resolver, 'resolve' | 'widen' | 'absent' | 'awaitsJoin'>
   readonly emit: (event: JobsWaitingEvent) => void
 }
 
@@ -174,6 +174,8 @@ export class StalledItems {
     const hasHost = router.hosts(name, item.wanted)
     if ((!hasHost || resolver.absent.needsLost(item.template, item.wanted)) && this.#awaitsReturn(item))
       return 'unreachable'
+    // The join changes the reason, so an item that no pool has accepted then learns that its agent does not exist.
+    if (!item.template.durable && resolver.awaitsJoin(name, item.wanted)) return 'unreachable'
     if (!hasHost) return item.boundTo !== undefined && router.has(name) ? 'worker-lost' : 'no-worker'
     if (!isHandled(router, item, now)) return 'no-handler'
     return router.reachable(name, now, routeOf(router, item, now)) ? undefined : 'unreachable'

@@ -29,6 +29,7 @@ const STATES = new Map<unknown, TaskState>([
 /** The codes which say that a message was not taken, so that the client may send it again. */
 const NOT_TAKEN: readonly unknown[] = [
   'ERR_NO_RESPONDERS',
+  'ERR_NOT_JOINED',
   'ERR_OVERLOADED',
   'ERR_QUEUE_FULL',
   'ERR_BACKPRESSURE',
