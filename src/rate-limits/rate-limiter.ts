@@ -4,7 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/rate-limits/constants.ts'
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
 import { aborted, withDeadline } from '../base/deadline.ts'
-import { type Clock, MAX_TIMER_MS, type Timer } from '../base/ports.ts'
+import type { Clock, Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import type { Membership } from '../membership/types.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
@@ -16,6 +16,8 @@ export interface RateLimiterComponents {
   clock: Clock
   membership: Membership
   stored: StoredBuckets
+  /** Until this monotonic time, a lone node without a disk does not start a distributed limit afresh. */
+  redialUntil: number
   send: (to: string, message: RateMessage) => void
   emit: (event: RateLimitEvent) => void
 }
@@ -75,11 +77,11 @@ export class RateLimiter {
     this.#entry = { ...declared, life, since: life }
     const options = { self: membership.self.peer, life, id, definition: declared, ...BOUNDS }
     this.#machine = new LeaseBucket(options, clock.monotonic())
-    const wakeAt = (): number => {
-      const at = this.#machine.wakeAt
-      return at === Number.POSITIVE_INFINITY ? at : Math.min(at, clock.monotonic() + MAX_TIMER_MS / 2)
-    }
-    this.#wakeup = new Wakeup(clock, wakeAt, () => this.handle({ kind: 'tick' }))
+    this.#wakeup = new Wakeup(
+      clock,
+      () => this.#machine.wakeAt,
+      () => this.handle({ kind: 'tick' })
+    )
   }
 
   /** Whether the limit takes part in the protocol. */
@@ -140,6 +142,7 @@ export class RateLimiter {
     try {
       this.#announce()
       await membership.whenJoined({ timeout: Number.POSITIVE_INFINITY, signal })
+      await this.#formerPeers()
       this.#hasJoined = true
       const { since } = this.#entry
       this.checkJoined()
@@ -148,6 +151,14 @@ export class RateLimiter {
     } catch {
       // The limit was removed, or the node has stopped.
     }
+  }
+
+  /** A seed without a disk cannot tell its first start from a restart, after which its peers have the buckets. */
+  #formerPeers(): Promise<void> | undefined {
+    const { membership, clock, stored, redialUntil } = this.#components
+    const timeout = redialUntil - clock.monotonic()
+    if (timeout <= 0 || stored.isDurable) return undefined
+    return withDeadline(membership.joined(1, { signal: this.#closing.signal }), clock, { timeout }).catch(() => {})
   }
 
   /** Stops granting if the node has lost the mesh. Calls without a timeout of their own fail unless it returns soon. */

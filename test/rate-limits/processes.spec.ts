@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { createNode, type Node } from '../../src/index.ts'
+import { freePort } from '../kit/free-port.ts'
 import { hostProcess } from '../kit/host-process.ts'
 import { record } from '../kit/record.ts'
 import { share } from './scripts.ts'
@@ -50,6 +51,19 @@ describe('rate limits shared between processes', () => {
     await share(seed, limits)
     await old.stop()
     assert.deepEqual([await remaining(seed, 'ada', 30), await remaining(seed, 'bob', 30)], [16, 28])
+  })
+
+  it('keep a used-up quota when the seed restarts without a disk', async () => {
+    const limits = { daily: { capacity: 30, refillRate: 30 / 86_400 } }
+    const listen = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
+    await using seed = await createNode({ listen })
+    await using other = await createNode({ bootstrap: listen })
+    await Promise.all([share(seed, limits), share(other, limits)])
+    assert.equal((await seed.rateLimits.acquire('daily', 30)).granted, true)
+    await seed.stop()
+    await using restarted = await createNode({ listen })
+    await share(restarted, limits)
+    assert.equal((await restarted.rateLimits.acquire('daily')).granted, false)
   })
 
   it('apply the lower quota until its node has stopped [slow]', async () => {

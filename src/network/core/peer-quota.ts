@@ -18,7 +18,6 @@ export class PeerQuota {
   /** Times are monotonic ms. */
   constructor({ burst, perSecond }: Rate, now: number) {
     this.#buckets = new KeyedBuckets({ capacity: burst, refillRate: perSecond, burst: 0 }, MAX_PEERS, now)
-    this.#buckets.reshare(1, 1)
   }
 
   /** Returns false and takes nothing if the peer has too few tokens. */

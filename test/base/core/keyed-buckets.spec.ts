@@ -5,9 +5,7 @@ import { KeyedBuckets } from '../../../src/base/core/flow/keyed-buckets.ts'
 const definition = { capacity: 10, refillRate: 10, burst: 5 }
 
 function whole(keys = 100): KeyedBuckets {
-  const buckets = new KeyedBuckets(definition, keys, 0)
-  buckets.reshare(1, 1)
-  return buckets
+  return new KeyedBuckets(definition, keys, 0)
 }
 
 describe('KeyedBuckets', () => {
@@ -20,22 +18,7 @@ describe('KeyedBuckets', () => {
     buckets.advance(60_000)
     assert.equal(buckets.level('a'), 15)
     assert.equal(buckets.take('a', 15), true)
-    assert.equal(buckets.wait('a', 15), 1_500)
-    assert.equal(buckets.wait('a', 16), Number.POSITIVE_INFINITY)
     assert.equal(buckets.level('b'), 15, 'an unknown key behaves like an untouched one')
-  })
-
-  it('scales with its share and discards the excess when that shrinks', () => {
-    const buckets = whole()
-    assert.equal(buckets.take('a', 1), true)
-    buckets.reshare(0.5)
-    buckets.reshare(1)
-    assert.equal(buckets.level('a'), 7.5)
-    buckets.reshare(0)
-    assert.equal(buckets.level('a'), 0)
-    buckets.advance(1_000)
-    assert.equal(buckets.take('a', 1), false)
-    assert.equal(buckets.wait('a', 1), Number.POSITIVE_INFINITY)
   })
 
   it('evicts a key only if that creates no tokens, and otherwise denies new keys', () => {
@@ -53,27 +36,20 @@ describe('KeyedBuckets', () => {
     const step = fc.record({
       after: fc.nat({ max: 3_000 }),
       key: fc.constantFrom('a', 'b', 'c', 'd'),
-      tokens: fc.integer({ min: 1, max: 16 }),
-      share: fc.option(fc.constantFrom(0, 0.25, 0.5, 1), { freq: 5 })
+      tokens: fc.integer({ min: 1, max: 16 })
     })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 5 }), (steps, keys) => {
         const buckets = whole(keys)
         const plain = new Map(['a', 'b', 'c', 'd'].map((key) => [key, 10]))
         let now = 0
-        let share = 1
         const grow = (seconds: number): void => {
-          for (const [key, level] of plain) plain.set(key, Math.min(15 * share, level + seconds * 10 * share))
+          for (const [key, level] of plain) plain.set(key, Math.min(15, level + seconds * 10))
         }
-        for (const { after, key, tokens, ...change } of steps) {
+        for (const { after, key, tokens } of steps) {
           now += after
           buckets.advance(now)
           grow(after / 1_000)
-          if (change.share !== null) {
-            share = change.share
-            buckets.reshare(share)
-            grow(0)
-          }
           const most = plain.get(key)!
           assert.ok(buckets.level(key) <= most + 1e-6, `${key} holds ${buckets.level(key)}, and ${most} were right`)
           const taken = buckets.take(key, tokens)
