@@ -20,7 +20,6 @@ export interface RateLimitDriverComponents {
   links: Links
   membership: Membership
   store: () => Store
-  first?: boolean
   /** The node's listen multiaddrs. */
   listen?: readonly string[]
   authority: Pick<Authorizer, 'policy' | 'checkHost' | 'refusalOfHost' | 'refusalOfOwn' | 'onChange'>

@@ -63,6 +63,7 @@ export class RateLimiter {
   #isRestored = false
   /** Whether the node has been in the mesh since it last began to settle. */
   #hasJoined = false
+  #attempts = 0
   #saving: Promise<void> | undefined
   #hasSaveFailed = false
 
@@ -137,20 +138,30 @@ export class RateLimiter {
 
   /** Once every live member has this node's entry, the node also has the entries of all earlier participants. */
   async #settle(): Promise<void> {
-    const { membership } = this.#components
+    const { membership, clock } = this.#components
     const { signal } = this.#closing
+    const attempt = ++this.#attempts
     try {
-      this.#announce()
-      await membership.whenJoined({ timeout: Number.POSITIVE_INFINITY, signal })
+      const joining = membership.whenJoined({ timeout: Number.POSITIVE_INFINITY, signal })
+      if (joining !== undefined) {
+        // A node that joins must not take over from the owner that it finds.
+        this.#unsettle(Number.MAX_SAFE_INTEGER)
+        await joining
+        this.#unsettle(Math.floor(clock.now()))
+      } else this.#announce()
       await this.#formerPeers()
       this.#hasJoined = true
-      const { since } = this.#entry
       this.checkJoined()
       await membership.announced(this.#announce(), { signal })
-      if (since === this.#entry.since) this.handle({ kind: 'settle' })
+      if (attempt === this.#attempts) this.handle({ kind: 'settle' })
     } catch {
       // The limit was removed, or the node has stopped.
     }
+  }
+
+  #unsettle(since: number): void {
+    this.#announce({ since })
+    this.handle({ kind: 'unsettle', since })
   }
 
   /** A seed without a disk cannot tell its first start from a restart, after which its peers have the buckets. */
@@ -163,12 +174,9 @@ export class RateLimiter {
 
   /** Stops granting if the node has lost the mesh. Calls without a timeout of their own fail unless it returns soon. */
   checkJoined(): void {
-    const { membership, clock } = this.#components
-    if (!this.#hasJoined || membership.isJoined) return
+    if (!this.#hasJoined || this.#components.membership.isJoined) return
     this.#hasJoined = false
-    const since = Math.max(this.#entry.since + 1, Math.floor(clock.now()))
-    this.#entry = { ...this.#entry, since }
-    this.handle({ kind: 'unsettle', since })
+    void this.#settle()
     // A pending `ready` keeps waiting, and the next read gets a new promise in any case.
     const outdated = this.#ready
     this.#ready = undefined
@@ -177,7 +185,6 @@ export class RateLimiter {
     this.#whenJoined()?.catch((error: Error) => {
       for (const [ticket] of tickets) this.#giveUp(ticket, error)
     })
-    void this.#settle()
   }
 
   #whenJoined(timeout?: number): Promise<void> | undefined {

@@ -37,7 +37,7 @@ export type LeaseInput =
   | { kind: 'restore'; buckets: readonly Bucket[]; rest: number; age: number }
   /** This node may use its share: its stored buckets are restored, and all live members know that it takes part. */
   | { kind: 'settle' }
-  /** This node has lost the mesh. It grants nothing until it settles again. */
+  /** This node has lost or regained the mesh, which resets its seniority. It grants nothing until it settles. */
   | { kind: 'unsettle'; since: number }
   /** This node is about to stop. It takes no more tokens from the buckets, and hands them over. */
   | { kind: 'leave' }
