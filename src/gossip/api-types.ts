@@ -6,6 +6,7 @@ export interface Gossip {
   /**
    * Sends a rumour to every live node, including partitioned nodes that reconnect before it expires. Resolves once it
    * is signed and passed to the broadcast. Rumours from one event-loop iteration share a packet. Delivery is unordered.
+   * On a node that has not joined, it waits up to 5 s and then rejects with `ERR_NOT_JOINED`.
    *
    * Rejects with `ERR_INVALID_TOPIC`, `ERR_CONFIG`, `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` (over 64 KiB after
    * compression), `ERR_QUEUE_FULL` (this node has 16 MiB of unexpired rumours), `ERR_FORBIDDEN` or `ERR_STOPPED`.

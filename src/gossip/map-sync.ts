@@ -31,9 +31,11 @@ interface Wait extends PromiseWithResolvers<void> {
 
 /** How often an unanswered request is repeated, and how many times before the next holder is tried. */
 const RETRY_MS = 250
-const RETRIES_PER_HOLDER = 8
+const RETRIES_PER_HOLDER = 4
 /** A wait fails after this long without progress. It outlasts the detection of a failed member. */
 const STALL_MS = 15_000
+/** An optional confirmation is given up when no peer has sent anything about the map for this long. */
+const SILENCE_MS = 2_500
 /** Stored writes wait for the node to join only this long after the map was opened. */
 const JOINING_MS = 5_000
 /** A stored map that a peer has asked for stays in memory until it has been unused for this long. */
@@ -66,7 +68,7 @@ export class MapSync {
   /** The version that the latest hand-over needs to have confirmed. */
   #finalVersion = 0
   #openedAt = Number.NEGATIVE_INFINITY
-  #askedAt = Number.NEGATIVE_INFINITY
+  #heardAt = Number.NEGATIVE_INFINITY
   #movedAt = Number.NEGATIVE_INFINITY
   /** The link of the latest transfer. */
   #link: Link | undefined
@@ -202,14 +204,14 @@ export class MapSync {
     const { map } = this
     if (map.isLoaded) map.save().catch(() => {})
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
-    else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#askedAt > LINGER_MS)) this.close()
+    else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS)) this.close()
   }
 
   receive(from: string, message: MapMessage, link: Link): void {
     const now = this.#c.clock.monotonic()
     if (message.kind === 'map-changes') this.#movedAt = now
     if (message.kind === 'map-changes' || message.kind === 'map-digest') this.#link = link
-    this.#askedAt = now
+    this.#heardAt = now
     const handle = (): void => this.#handle({ kind: 'receive', from, message }, link)
     if (this.map.isLoaded) handle()
     else this.map.load().then(handle, () => {})
@@ -321,8 +323,11 @@ export class MapSync {
   #settle({ version, isOptional, since, resolve, reject }: Wait, takers: readonly Holder[]): boolean {
     const { map } = this
     const { membership, clock } = this.#c
-    const isAlone = isOptional ? !takers.some(({ isAlive }) => isAlive) : takers.length === 0 && membership.isJoined
     const movedAt = Math.max(since, this.#movedAt, this.#link?.progress.movedAt ?? since)
+    const isSilent = clock.monotonic() - Math.max(movedAt, this.#heardAt) >= SILENCE_MS
+    const isAlone = isOptional
+      ? isSilent || !takers.some(({ isAlive }) => isAlive)
+      : takers.length === 0 && membership.isJoined
     if (version === 0 && !isOptional ? map.replica.isReady : map.replica.confirmed >= version || isAlone) resolve()
     else if (map.state.isOverfull) reject(map.overfull())
     else if (clock.monotonic() - movedAt >= STALL_MS) reject(this.#stalled(version === 0 ? 'sent' : 'confirmed'))

@@ -22,7 +22,7 @@ export interface GossipComponents {
   emit(event: GossipEvent): void
   /** Whether a peer may gossip on the named topic or map. */
   admits: (peer: string, name: string) => boolean
-  /** Called for each rumour dropped from a full listener queue. */
+  /** Called when a listener's queue overflows. */
   dropped: () => void
   options: Pick<GossipOptions, 'interval'>
   /** Tolerated clock skew for rumour expiry, in ms. */
@@ -30,8 +30,7 @@ export interface GossipComponents {
 }
 
 export type GossipEvent =
-  /** An `overflow` event for a listener has the owner `'gossip'`. */
-  | Extract<PubSubEvent, { kind: 'refused' | 'overflow' }>
+  | Extract<PubSubEvent, { kind: 'refused' }>
   /** The rumour store was full and evicted unexpired packets. Nodes that missed them may never receive them. */
   | { kind: 'gossip-forgotten'; packets: number }
 
@@ -59,8 +58,8 @@ export interface SpreadOptions {
 
 export interface ListenOptions {
   /**
-   * Queue limits for a slow reader. When full, it drops the oldest rumours and emits `overflow`. Default 2,000 messages
-   * and 16 MiB.
+   * Queue limits for a slow reader. Beyond them the loop gets the queued rumours, and then throws `ERR_GAP`. Default
+   * 524,288 messages and 64 MiB.
    */
   maxQueue?: { messages?: number | undefined; bytes?: number | undefined } | undefined
   signal?: AbortSignal | undefined

@@ -11,8 +11,8 @@ export const gossip: readonly Mutant[] = [
     scenario: 'gossip',
     soon: true,
     file: 'src/gossip/core/machine.ts',
-    find: 'if (message.sum !== this.#rumours.sum(this.#now)) this.#askBack(from)',
-    replace: 'if (message.sum < 0) this.#askBack(from)'
+    find: 'else this.#askBack(from)',
+    replace: 'else if (message.sum < 0) this.#askBack(from)'
   },
   {
     name: 'each packet marks all earlier packets as expired',
