@@ -491,7 +491,8 @@ describe('calls whose link is lost', () => {
         ]
         await mesh.advance(100)
         const began = mesh.now
-        await mesh.run(mesh.nodes[caller]!.stop({ timeout: 3_000 }))
+        const stopping = mesh.run(mesh.nodes[caller]!.stop({ timeout: 3_000 }))
+        await (caller === 0 ? stopping : assert.rejects(stopping, { code: 'ERR_ABANDONED', details: { messages: 1 } }))
         assert.ok(mesh.now - began <= 3_100, `stopped after ${mesh.now - began} ms`)
         assert.deepEqual(
           fates.map(({ status }) => status),
