@@ -19,7 +19,7 @@ import type { PubSubEvent } from '../pubsub/common/types.ts'
 import type { RateLimitEvent } from '../rate-limits/types.ts'
 import type { CircuitEvent } from '../routing/core/circuit-breaker.ts'
 import type { EjectionEvent } from '../routing/core/outlier-detector.ts'
-import type { AgentChange, PeerEvent, SkipEvent } from '../routing/events.ts'
+import type { AgentChange, PeerEvent } from '../routing/events.ts'
 import type { AuthorityEvent } from '../security/authorization/events.ts'
 import type { HostEvent } from '../security/hosts/types.ts'
 import type { KeyEvent } from '../security/keys/events.ts'
@@ -60,7 +60,6 @@ export type NodeEventBody =
   | SequencerEvent
   | CircuitEvent
   | EjectionEvent
-  | SkipEvent
   | PathChange
   | PubSubEvent
   | GossipEvent

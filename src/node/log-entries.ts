@@ -266,11 +266,6 @@ export function messageOf(event: NodeEvent): string {
       return `reconnected to ${event.peer}; its calls continue`
     case 'peer-gone':
       return `stopped waiting for ${event.peer} to reconnect (${event.reason})${GONE_DETAILS[event.reason] ?? ''}`
-    case 'instance-skipped':
-      return (
-        `instance-skipped: ${event.count} call(s) to all instances of "${event.agent}" left out the one on ` +
-        `${event.peer}, which is reconnecting. It will not get them later.`
-      )
     case 'bootstrap-failed':
       return `${event.code}: ${event.message}; trying again`
     case 'trace-export-failed':
