@@ -19,8 +19,8 @@ export class Contacts {
   readonly #processes: readonly Process[]
   readonly #now: () => number
   readonly #contacts = new Map<Process, Map<Process, Contact>>()
-  /** The processes that have had a reason to take their peers for the mesh. */
-  readonly #reached = new Set<Process>()
+  /** When each process first had a reason to take its peers for the mesh, and which processes those were. */
+  readonly #reached = new Map<Process, { readonly at: number; readonly circle: ReadonlySet<Process> }>()
   /** For each awake process, those that are connected to it by some path, including itself. */
   #circles = new Map<Process, Set<Process>>()
   #sampledAt = 0
@@ -44,7 +44,8 @@ export class Contacts {
       }
     }
     for (const [process, circle] of circles) {
-      if ([...circle].some((member) => this.#mayFound(member, circle))) this.#reached.add(process)
+      if (!this.#reached.has(process) && [...circle].some((member) => this.#mayFound(member, circle)))
+        this.#reached.set(process, { at: now, circle })
       const contacts = this.#contacts.get(process) ?? new Map<Process, Contact>()
       this.#contacts.set(process, contacts)
       for (const other of circle) {
@@ -72,6 +73,12 @@ export class Contacts {
       if (!this.#reached.has(process)) return this.#reached.has(other) && other.isActive
       return (this.#contacts.get(process)?.get(other)?.until ?? -ABSENCE_MS) > this.#now() - ABSENCE_MS
     })
+  }
+
+  /** Whether `other` was in the mesh when `process` reached it, or is in a mesh that `process` has yet to reach. */
+  wasThere(other: Process, process: Process, ms = 0): boolean {
+    const [theirs, own] = [this.#reached.get(other), this.#reached.get(process)]
+    return theirs !== undefined && theirs.at <= (own?.at ?? this.#now()) - ms && own?.circle.has(other) !== false
   }
 
   #mayFound(process: Process, circle: ReadonlySet<Process>): boolean {

@@ -39,17 +39,16 @@ export class Broadcasts implements Pattern {
   async act(process: Process, client: Agent): Promise<void> {
     const program = this.#program
     const [id, began] = [program.nextId(), program.now]
-    // An instance is old news if it was up before the caller started.
-    const instances = program.contacts
-      .expectedBy(process)
-      .filter((other) => this.#handled.has(other))
-      .filter((other) => this.#known.get(process)!.has(other) || other.startedAt < process.startedAt - SPREAD_MS)
+    const { contacts } = program
+    const instances = contacts.expectedBy(process).filter((other) => this.#handled.has(other))
+    const known = new Set(this.#known.get(process))
     const left = program.chance.happens(0.7)
       ? await this.#send(process, client, id)
       : await this.#ask(process, client, id)
-    const expected = program.contacts.expectedBy(process)
+    const expected = contacts.expectedBy(process)
     for (const instance of instances) {
-      if (instance.isStopping || !left(instance)) continue
+      const isKnown = known.has(instance) || contacts.wasThere(instance, process, SPREAD_MS)
+      if (!isKnown || instance.isStopping || !left(instance)) continue
       const excuse = instance.sleptBetween(began, program.now) ? 'long-absence' : 'separate-meshes'
       const details = { id, caller: process.name, instance: instance.name }
       program.must(

@@ -55,14 +55,18 @@ export class Maps implements Pattern {
     if (!map.has(SETTING)) map.set(SETTING, 'default')
   }
 
+  /** The map must have what its own disk has stored, and what the awake replicas of the mesh hold or have stored. */
   #checkReady(process: Process, map: GossipMap): void {
-    const program = this.#program
-    for (const holder of program.contacts.expectedBy(process).filter(({ isActive }) => isActive)) {
-      const details = { on: process.name, holder: holder.name }
-      for (const [key, { write, deletion }] of this.#keys) {
-        const isOld = this.#ready.has(holder) && (write.seen.get(holder) ?? Infinity) < process.startedAt - SPREAD_MS
-        if (isOld && deletion === undefined && !holder.sleptBetween(write.at, write.at + SPREAD_MS))
-          program.must(map.has(key), 'a ready map has the existing keys', { key, ...details })
+    const { contacts, now } = this.#program
+    const others = contacts.expectedBy(process).filter((other) => other.isActive && contacts.wasThere(other, process))
+    for (const [key, { write, deletion }] of this.#keys) {
+      if (deletion !== undefined || map.has(key)) continue
+      for (const [holder, at] of write.seen) {
+        const isStored =
+          holder.stoppedAt < now && [process, ...others].some(({ storage }) => storage === holder.storage)
+        const isHeld = others.includes(holder) && contacts.wasThere(holder, process, SPREAD_MS) && at < now - SPREAD_MS
+        const details = { key, on: process.name, holder: holder.name }
+        this.#program.must(!isStored && !isHeld, 'a ready map has the existing keys', details)
       }
     }
   }
@@ -125,12 +129,11 @@ export class Maps implements Pattern {
   #isExcused({ by, at, seen }: Change): boolean {
     const program = this.#program
     if (program.excuse('abandoned', (by.abandoned.mapWrites ?? 0) > 0)) return true
-    const stays = (other: Process, after: Process): boolean => other.stoppingAt > after.stoppedAt + SPREAD_MS
-    const expected = this.#stops.get(by)?.expected ?? []
-    const hadWrite = seen.size > 1 || expected.some((other) => !stays(other, by))
-    if (!hadWrite && expected.some((other) => other.stoppingAt === Infinity && other.startedAt < at)) return false
+    const isStored = [...seen.keys()].some(({ hasDisk }) => hasDisk)
+    const awaited = this.#stops.get(by)?.expected.filter(({ stoppingAt }) => stoppingAt > by.stoppedAt + SPREAD_MS)
+    if (isStored || (seen.size === 1 && awaited?.some(({ startedAt }) => startedAt < at))) return false
     const wasLast = ([process, { heirs }]: [Process, Stop]): boolean =>
-      process.stoppedAt >= at && !heirs.some((heir) => heir.stoppingAt > process.stoppedAt)
+      !process.hasDisk && process.stoppedAt >= at && !heirs.some((heir) => heir.stoppingAt > process.stoppedAt)
     return program.excuse('last-copy', [...this.#stops].some(wasLast))
   }
 }
