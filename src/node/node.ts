@@ -96,9 +96,9 @@ export interface Node extends AsyncDisposable {
    */
   start(): Promise<void>
   /**
-   * Resolves once this node has exchanged membership and agent lists with `peers` other nodes (default 1), so messages
-   * to their agents can be routed. There is no default timeout. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_CONFIG`
-   * or `ERR_STOPPED`, and with `ERR_INCOMPATIBLE` if the bootstrap peers that answer have another protocol level.
+   * Resolves once this node has joined the mesh and exchanged agent lists with `peers` other nodes (default 1), so
+   * messages to their agents can be routed. There is no default timeout. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`,
+   * `ERR_CONFIG` or `ERR_STOPPED`, and with `ERR_INCOMPATIBLE` if the bootstrap peers that answer have another protocol level.
    *
    * @example
    * await node.ready({ peers: 2, timeout: 10_000 })

@@ -74,7 +74,7 @@ describe('the job commands', () => {
   })
 
   it('keep durable scheduled sends across kill -9, and cancel them', async () => {
-    assert.equal((await run('send', 'worker', '--delay', '40d', '--id', 'a')).stdout, 'scheduled a\n')
+    assert.equal((await run('send', 'worker', '--delay', '40d', '--id', 'a')).stdout, 'stored a\n')
     assert.equal((await run('send', 'worker', '--delay', '40d', '--id', 'b', '--durable')).stdout, 'stored b\n')
     await run('send', 'worker', 'later', '--durable', '--at', new Date(Date.now() + 4_000).toISOString())
     await node.stop('SIGKILL')

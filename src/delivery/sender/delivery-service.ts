@@ -21,6 +21,7 @@ import type { LostItem } from './dead-letters/lost-item.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { IdempotentSends } from './idempotent-sends.ts'
 import { budgetOwnerOf } from './ids/budget-owner.ts'
+import { checkExactlyOnceId } from './ids/exactly-once-ids.ts'
 import { SentIds } from './ids/sent-ids.ts'
 import { restoreSends } from './local-outbox.ts'
 import { OutboxStore } from './outbox/outbox-store.ts'
@@ -131,6 +132,7 @@ export class DeliveryService {
       template.plain && (overrides === undefined || (overrides.key === undefined && overrides.id === undefined))
     if (plain) return this.#atLeastOnce.sendReliably(template, data, overrides)
     this.#checkCapacity(template)
+    checkExactlyOnceId(this.#components, template, overrides?.id)
     const send = this.#factory.compose(template, data, overrides)
     const receipt = send.identity === undefined ? this.#dispatcher.sendReliably(send) : this.#idempotent.send(send)
     const { draft } = send

@@ -50,6 +50,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
   readonly #loader: OutboxLoader
   readonly #precharges = new TokenBucket(PRECHARGE_BURST, 0)
   #idle: PromiseWithResolvers<void> | undefined
+  /** Unsettled messages that are not durable. */
   #volatile = 0
   #pumping = false
 
@@ -73,9 +74,10 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
     return this.#idle.promise
   }
 
-  /** The number of unsettled messages that are not durable. */
+  /** The number of unsettled messages that no later process would resume. */
   get volatile(): number {
-    return this.#volatile
+    if (this.#volatile === 0) return 0
+    return this.runner.open.values().filter(({ template, copy }) => !template.durable && !copy.stored).length
   }
 
   get #isDrained(): boolean {

@@ -60,10 +60,14 @@ export class LocalOutbox implements WriteAheadOwner {
 
   /** Registers a new message and calls `start`, whose attempt may then share the message's first write. */
   add(send: TrackedSend, start: () => void): void {
-    const { copy, template } = send
-    if (template.durable) copy.key = this.#components.outboxStore.key()
+    const { copy, template, identity } = send
+    const { store, outboxStore } = this.#components
+    // After a crash, a repeat of an exactly-once id must find the sequence number that its receiver has seen.
+    const isStored =
+      template.durable || (identity !== undefined && template.delivery === 'exactly-once' && store().durable)
+    if (isStored) copy.key = outboxStore.key()
     start()
-    if (template.durable && !copy.submitted && !send.gone) this.#ahead.write(send)
+    if (isStored && !copy.submitted && !send.gone) this.#ahead.write(send)
   }
 
   /** Stores the attempt counts and the number. The draft must be in memory. Never rejects. */
@@ -174,7 +178,9 @@ export class LocalOutbox implements WriteAheadOwner {
 
   /** Turns the message into a dead letter. Resolves with false if the node stopped first. */
   async deadLetter(send: TrackedSend, code: string, error: unknown): Promise<boolean> {
-    const { template, draft, attempts, copy, numbering, resent } = send
+    const { template, draft, attempts, copy, numbering } = send
+    // The caller of a replay knows of the letter.
+    const resent = send.resent && draft?.extra?.replayed !== true
     if (copy.deferred) this.#ahead.flush()
     const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering, resent }, code, error)
     if (kept && numbering.storedClaim !== numbering.claim) this.#components.numbers.forgetFormer(numbering)

@@ -1,4 +1,4 @@
-import type { MeshError } from '../../../../protocols/errors.ts'
+import type { MeshError, MeshError } from '../../../../protocols/errors.ts'
 import type { Agent } from '../../../../src/agent/agent.ts'
 import type { SubscribeOptions, Subscription } from '../../../../src/pubsub/common/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
@@ -55,6 +55,7 @@ class Cluster {
   readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #disks: boolean
+  #hasCrashed = false
   readonly #history: History
   /** The first node is never lost. It is the bootstrap peer of all others, and has a member of every queue group. */
   readonly #running: Running[] = []
@@ -158,6 +159,7 @@ class Cluster {
     this.#sim.faults++
     this.#sim.note(this.#mesh, `${victim.process.name} is ${how} for good`)
     this.#running.splice(this.#running.indexOf(victim), 1)
+    this.#hasCrashed ||= how === 'crashed'
     victim.process.ended = { how, at: this.#mesh.now }
   }
 
@@ -170,7 +172,11 @@ class Cluster {
 
   async #stop(victim: Running): Promise<void> {
     this.#remove(victim, 'stopped')
-    await this.#mesh.run(this.#mesh.nodes[victim.index]!.stop())
+    await this.#mesh.run(this.#mesh.nodes[victim.index]!.stop()).catch((error: MeshError) => {
+      // Only a log in memory loses publications, and only for a subscriber that has crashed or was cut off.
+      const mayAbandon = !this.#disks && (this.#hasCrashed || this.#history.hadPartition)
+      if (!mayAbandon || Object.keys(error.details ?? {}).join() !== 'publications') throw error
+    })
     this.#mesh.crash(victim.index)
   }
 

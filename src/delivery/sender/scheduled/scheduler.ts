@@ -16,13 +16,14 @@ import { type ClockReading, Timetable } from '../../core/timetable.ts'
 import { cancelled, noDataDirError } from '../../failures.ts'
 import { budgetOwnerOf } from '../ids/budget-owner.ts'
 import { isSameContent } from '../ids/digest.ts'
+import { checkExactlyOnceId, type ExactlyOnceIdComponents } from '../ids/exactly-once-ids.ts'
 import { decodeRecord, encodeRecord } from '../outbox/outbox-record.ts'
 import { OpenSends } from '../sends/open-sends.ts'
 import type { SendOverrides } from '../sends/send-policy.ts'
 import { type HandoffComponents, type HandoffOwner, ScheduledHandoff } from './scheduled-handoff.ts'
 import { parseRecordKey, SCHEDULED_PREFIX, type Schedule, ScheduledSend } from './scheduled-send.ts'
 
-export interface SchedulerComponents extends HandoffComponents {
+export interface SchedulerComponents extends HandoffComponents, Pick<ExactlyOnceIdComponents, 'self' | 'router'> {
   messageBuilder: MessageBuilder
   sent: ReceiptLog
   protect: Protect
@@ -113,6 +114,7 @@ export class Scheduler implements HandoffOwner {
     const { clock, messageBuilder, store, sent } = this.#components
     if (this.#state === 'stopped') throw stoppedError()
     if (template.durable && !store().durable) throw noDataDirError()
+    checkExactlyOnceId(this.#components, template, overrides?.id)
     const now = this.#now()
     const due = Math.ceil('delay' in when ? now.wall + when.delay : Math.max(now.wall, when.at))
     const draft = new Draft(template.attributes)
