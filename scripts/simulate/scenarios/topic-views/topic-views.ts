@@ -1,4 +1,4 @@
-import type { MeshError, MeshError } from '../../../../protocols/errors.ts'
+import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Agent } from '../../../../src/agent/agent.ts'
 import type { SubscribeOptions, Subscription } from '../../../../src/pubsub/common/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
