@@ -7,7 +7,7 @@ const MODES: Record<string, SendOptions> = {
   'at-least-once': {},
   'exactly-once': { delivery: 'exactly-once' },
   durable: { durable: true },
-  delayed: { delay: 100 },
+  delayed: { durable: false, delay: 100 },
   'durable and delayed': { durable: true, delay: 100 },
   keyed: { key: 'k' },
   causal: { ordering: 'causal' }
