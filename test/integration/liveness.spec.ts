@@ -80,7 +80,7 @@ describe('a peer that falls silent', () => {
     host.freeze()
     const unfinished = sender.send('worker', 1, { delivery: 'at-least-once', maxRetries: 100 })
     const told = assert.rejects(unfinished)
-    await node.stop({ drain: true, timeout: 1_000 })
+    await assert.rejects(node.stop({ timeout: 1_000 }), { code: 'ERR_ABANDONED', details: { messages: 1 } })
     await told
     assert.equal(node.state, 'stopped')
   })

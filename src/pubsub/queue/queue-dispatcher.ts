@@ -137,8 +137,8 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
-  lost(notice: Omit<Missed, 'reader'>): void {
-    if (notice.reason === 'closed') this.#lostByClosing += notice.messages
+  lost(notice: Omit<Missed, 'reader'>, where: 'here' | 'elsewhere' = 'here'): void {
+    if (where === 'here' && notice.reason === 'closed') this.#lostByClosing += notice.messages
     this.#losses.add(notice, this.#c.clock.monotonic())
     this.#checkedLosses = -1
     const group = this.#groups.get(notice.queue)

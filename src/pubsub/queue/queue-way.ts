@@ -115,7 +115,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
   }
 
   missed(peer: string, notice: Missed): void {
-    if (notice.queue !== '') this.dispatcher.lost({ ...notice, publisher: notice.publisher || peer })
+    if (notice.queue !== '') this.dispatcher.lost({ ...notice, publisher: notice.publisher || peer }, 'elsewhere')
   }
 
   /** Gives a dead letter to this group only. Resolves once a member has processed it. */

@@ -55,7 +55,6 @@ class Cluster {
   readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #disks: boolean
-  #hasCrashed = false
   readonly #history: History
   /** The first node is never lost. It is the bootstrap peer of all others, and has a member of every queue group. */
   readonly #running: Running[] = []
@@ -159,7 +158,6 @@ class Cluster {
     this.#sim.faults++
     this.#sim.note(this.#mesh, `${victim.process.name} is ${how} for good`)
     this.#running.splice(this.#running.indexOf(victim), 1)
-    this.#hasCrashed ||= how === 'crashed'
     victim.process.ended = { how, at: this.#mesh.now }
   }
 
@@ -173,9 +171,8 @@ class Cluster {
   async #stop(victim: Running): Promise<void> {
     this.#remove(victim, 'stopped')
     await this.#mesh.run(this.#mesh.nodes[victim.index]!.stop()).catch((error: MeshError) => {
-      // Only a log in memory loses publications, and only for a subscriber that has crashed or was cut off.
-      const mayAbandon = !this.#disks && (this.#hasCrashed || this.#history.hadPartition)
-      if (!mayAbandon || Object.keys(error.details ?? {}).join() !== 'publications') throw error
+      // Readers may be blocked, cut off or outside the view. The history checks that they get a gap.
+      if (error.code !== 'ERR_ABANDONED' || Object.keys(error.details!).join() !== 'publications') throw error
     })
     this.#mesh.crash(victim.index)
   }
