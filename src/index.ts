@@ -337,7 +337,7 @@ export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-types
 export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
 export type { EjectionEvent } from './routing/core/outlier-detector.ts'
-export type { PeerEvent, SkipEvent } from './routing/events.ts'
+export type { PeerEvent } from './routing/events.ts'
 export type { AuthorityEvent } from './security/authorization/events.ts'
 export type { PolicyRule } from './security/core/policy.ts'
 export type { HostEvent, Hosts, Invitation, InviteOptions } from './security/hosts/types.ts'
