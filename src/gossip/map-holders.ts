@@ -2,24 +2,8 @@
 
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import type { Member } from '../membership/core/types.ts'
+import type { Holder, ReplicaState } from './core/map-sources.ts'
 import type { GossipComponents } from './types.ts'
-
-/**
- * The value of a holder's membership entry.
- *
- * - `opening`: the map is open, but may lack contents.
- * - `ready`: the map is open and has the contents.
- * - `stored`: the map is on disk and not open. The node loads it when asked.
- * - `leaving`: the replica is about to end. It can be fetched, but confirms nothing.
- */
-export type ReplicaState = 'opening' | 'ready' | 'stored' | 'leaving'
-
-export interface Holder {
-  readonly peer: string
-  readonly state: ReplicaState
-  /** False for a suspect member, and for a peer that is out of the view but may reconnect. */
-  readonly isAlive: boolean
-}
 
 type Components = Pick<GossipComponents, 'membership' | 'links' | 'host' | 'rng' | 'neighbours' | 'admits'>
 

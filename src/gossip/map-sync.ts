@@ -6,7 +6,8 @@ import type { MapMessage } from '../../protocols/gossip/messages.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import type { ReplicaInput } from './core/map-replica.ts'
-import type { Holder, MapHolders, ReplicaState } from './map-holders.ts'
+import { type Holder, MapSources, type ReplicaState } from './core/map-sources.ts'
+import type { MapHolders } from './map-holders.ts'
 import type { GossipSender } from './sender.ts'
 import type { SharedMap } from './shared-map.ts'
 import type { GossipComponents } from './types.ts'
@@ -42,9 +43,8 @@ const JOINING_MS = 5_000
 const LINGER_MS = 10_000
 
 /**
- * A replica is ready once its node has joined and it has merged the whole state of a ready replica. If no holder is
- * ready, it merges the state of every holder instead, which covers a new map and a cold start. It concludes that only
- * after all members have acknowledged its own entry, because their entries have arrived by then.
+ * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
+ * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
  * others, since it may be the only one that has them. All times are monotonic ms.
@@ -55,13 +55,12 @@ export class MapSync {
   readonly #waits = new Set<Wait>()
   readonly #stopped = new AbortController()
   #ready: Promise<void> | undefined
-  /** The holders whose whole state was merged since the map was opened, and whether one of them was ready. */
-  readonly #merged = new Set<string>()
-  #hasReadyCopy = false
+  #sources = new MapSources()
+  /** Whether the disk had the map when it was opened. */
+  #wasStored = false
   #announcement: 'due' | 'sent' | 'acknowledged' = 'due'
   #entry: { state: ReplicaState; version: number } | undefined
   #timer: Timer | undefined
-  #fetches = 0
   #retries = 0
   /** The version of the latest request for a confirmation. */
   #offered = 0
@@ -80,11 +79,11 @@ export class MapSync {
     this.#c = components
   }
 
-  open(): void {
+  open(wasStored: boolean): void {
     this.map.open()
     this.#ready = undefined
-    this.#merged.clear()
-    this.#hasReadyCopy = false
+    this.#sources = new MapSources()
+    this.#wasStored = wasStored
     this.#announcement = 'due'
     this.#openedAt = this.#c.clock.monotonic()
     this.#announce()
@@ -227,10 +226,9 @@ export class MapSync {
     let isNews = map.replica.confirmed > confirmed
     for (const effect of effects) {
       if (effect.kind === 'confirm') this.#confirm(effect, reply)
-      else if (effect.kind === 'caught-up' && !map.replica.isReady) {
-        isNews ||= effect.ready || !this.#merged.has(effect.from)
-        this.#merged.add(effect.from)
-        this.#hasReadyCopy ||= effect.ready
+      else if (effect.kind === 'caught-up' && !map.replica.isReady && this.#sources.merged(effect.from, effect.ready)) {
+        this.#movedAt = this.#c.clock.monotonic()
+        isNews = true
       }
     }
     if (isNews) this.#step()
@@ -276,25 +274,18 @@ export class MapSync {
   }
 
   #fetch(holders: readonly Holder[]): void {
-    const { map } = this
     const { sender, host } = this.#c
-    const ready = holders.filter(({ state }) => state === 'ready')
-    // A leaving replica may be ready too.
-    const others = holders.filter(({ peer, state }) => state !== 'ready' && !this.#merged.has(peer))
-    const sources = ready.length > 0 ? [...ready, ...others.filter(({ state }) => state === 'leaving')] : others
-    if (sources.length === 0) this.#awaitAcknowledgement()
-    if (this.#hasReadyCopy || (sources.length === 0 && this.#announcement === 'acknowledged')) {
-      map.becomeReady()
-      this.#announce()
-      return
-    }
-    const source = sender.sourceOf(map.id)
+    const { id } = this.map
+    const source = sender.sourceOf(id)
     const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
-    if (isArriving || sources.length === 0) return
-    const alive = sources.filter(({ isAlive }) => isAlive)
-    const candidates = alive.length > 0 ? alive : sources
-    sender.abandon(map.id)
-    this.#handle({ kind: 'fetch', of: candidates[this.#fetches++ % candidates.length]!.peer })
+    const next = this.#sources.next(holders, isArriving ? source : undefined)
+    if (next.kind === 'fetch') {
+      sender.abandon(id)
+      this.#handle(next)
+    } else if (next.kind === 'ready' || (next.kind === 'no-source' && this.#announcement === 'acknowledged')) {
+      this.map.becomeReady()
+      this.#announce()
+    } else if (next.kind === 'no-source') this.#awaitAcknowledgement()
   }
 
   #awaitAcknowledgement(): void {
@@ -349,7 +340,7 @@ export class MapSync {
     const { map } = this
     let state: ReplicaState = map.replica.isReady ? 'ready' : 'opening'
     if (!map.durable && (!map.isOpen || this.#c.isDraining())) state = 'leaving'
-    else if (!map.isOpen) state = 'stored'
+    else if (!map.isOpen || (this.#wasStored && state === 'opening')) state = 'stored'
     if (this.#entry?.state !== state)
       this.#entry = { state, version: this.#c.membership.set(ENTRY_PREFIX + map.id, state) }
     return this.#entry.version

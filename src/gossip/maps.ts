@@ -85,7 +85,7 @@ export class Maps {
     // A map that is opened in memory must not write to the stored copy that a peer has had loaded.
     const sync = known === undefined || (durable === false && known.map.durable) ? this.#add(id) : known
     if (durable ?? store.durable) sync.map.persist(store)
-    sync.open()
+    sync.open(sync.map.isStored || (sync.map.durable && this.#stored.has(id)))
     this.#c.opened()
     return sync.map
   }

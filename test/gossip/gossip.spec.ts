@@ -24,7 +24,7 @@ const TOPIC = 'config.changed'
 const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data)).rest
 
 function sendAll(links: Links, sendings: OutgoingGossip[]): void {
-  new GossipSender({ links } as GossipComponents).sendAll(sendings)
+  new GossipSender({ links, broadcast: {} } as GossipComponents).sendAll(sendings)
 }
 
 describe('the gossip of a node', () => {

@@ -67,9 +67,9 @@ export const gossip: readonly Mutant[] = [
     name: 'a map is ready without the contents of a replica',
     guarantee,
     scenario: 'gossip-maps',
-    file: 'src/gossip/map-sync.ts',
-    find: 'if (this.#hasReadyCopy || (',
-    replace: 'if (sources.length > 0 || ('
+    file: 'src/gossip/core/map-sources.ts',
+    find: "if (required.length === 0) return { kind: 'no-source' }",
+    replace: "if (required.length >= 0) return { kind: 'ready' }"
   },
   {
     name: 'a map write is not stored on disk',

@@ -1,0 +1,86 @@
+/** Decides which replicas a newly opened map has to merge. */
+
+/**
+ * The value of a holder's membership entry.
+ *
+ * - `opening`: the map is open, and has at most the writes made since then.
+ * - `ready`: the map is open and has the contents.
+ * - `stored`: the map is on disk, and is closed or not ready yet. The node loads it when asked.
+ * - `leaving`: the replica is about to end. It can be fetched, but confirms nothing.
+ */
+export type ReplicaState = 'opening' | 'ready' | 'stored' | 'leaving'
+
+export interface Holder {
+  readonly peer: string
+  readonly state: ReplicaState
+  /** False for a suspect member, and for a peer that is out of the view but may reconnect. */
+  readonly isAlive: boolean
+}
+
+type NextStep =
+  | { kind: 'fetch'; of: string }
+  /** A transfer is in progress. */
+  | { kind: 'wait' }
+  | { kind: 'ready' }
+  /** No known holder is ready, and the others are merged. */
+  | { kind: 'no-source' }
+
+const READY_SOURCES = 3
+const OPENING_SOURCES = 8
+
+/**
+ * If any holder is ready, the whole state of a ready replica is required. A few other live ones get one attempt each,
+ * because the first may have just returned from a partition or may lack a write that another has confirmed.
+ *
+ * If no holder is ready, every stored or leaving replica is required, which covers a cold start. So are a few opening
+ * ones. Their writes are concurrent with this opening, and merging all would take quadratic work in a large mesh.
+ */
+export class MapSources {
+  readonly #asked = new Set<string>()
+  readonly #merged = new Set<string>()
+  #hasReadyCopy = false
+  /** The attempts since the first ready copy, and all attempts. */
+  #extras = 0
+  #attempts = 0
+
+  /** Records that the whole state of a peer is merged. Returns false if that changes nothing. */
+  merged(peer: string, isReady: boolean): boolean {
+    const isNew = !this.#merged.has(peer) || (isReady && !this.#hasReadyCopy)
+    this.#merged.add(peer)
+    this.#hasReadyCopy ||= isReady
+    return isNew
+  }
+
+  /** `arriving` is the holder whose answer is outstanding. */
+  next(holders: readonly Holder[], arriving: string | undefined): NextStep {
+    if (this.#hasReadyCopy) return this.#extra(holders, arriving)
+    const required = this.#required(holders)
+    if (required.length === 0) return { kind: 'no-source' }
+    if (arriving !== undefined) return { kind: 'wait' }
+    const alive = required.filter(({ isAlive }) => isAlive)
+    const candidates = alive.length > 0 ? alive : required
+    return this.#fetch(candidates[this.#attempts++ % candidates.length]!)
+  }
+
+  #required(holders: readonly Holder[]): Holder[] {
+    const hasReady = holders.some(({ state }) => state === 'ready')
+    return holders.filter(({ peer, state }) => {
+      if (state === 'ready') return true
+      if (this.#merged.has(peer)) return false
+      // A leaving replica may be ready too.
+      return state === 'leaving' || (!hasReady && (state === 'stored' || this.#merged.size < OPENING_SOURCES))
+    })
+  }
+
+  #extra(holders: readonly Holder[], arriving: string | undefined): NextStep {
+    if (arriving !== undefined && this.#asked.has(arriving) && !this.#merged.has(arriving)) return { kind: 'wait' }
+    const isUntried = (peer: string): boolean => !this.#asked.has(peer) && !this.#merged.has(peer)
+    const holder = holders.find(({ peer, state, isAlive }) => isAlive && state === 'ready' && isUntried(peer))
+    return holder === undefined || ++this.#extras >= READY_SOURCES ? { kind: 'ready' } : this.#fetch(holder)
+  }
+
+  #fetch({ peer }: Holder): NextStep {
+    this.#asked.add(peer)
+    return { kind: 'fetch', of: peer }
+  }
+}
