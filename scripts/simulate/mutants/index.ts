@@ -1,5 +1,6 @@
 /** The list of all mutants. */
 
+import { acceptedWork } from './accepted-work.ts'
 import { causalOrder } from './causal-order.ts'
 import { consensus } from './consensus.ts'
 import { controlPlane } from './control-plane.ts'
@@ -68,5 +69,6 @@ export const mutants: readonly Mutant[] = [
   ...protection,
   ...overlay,
   ...slowLinks,
-  ...resumption
+  ...resumption,
+  ...acceptedWork
 ]

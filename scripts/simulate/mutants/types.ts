@@ -33,6 +33,7 @@ export type Invariant =
   | 'full disks do not stop the backlog'
   | 'a slow link breaks nothing'
   | 'a call outlives its connection'
+  | 'accepted work is done'
   | 'gossip converges'
   | 'the overlay stays connected'
   | 'revocations are permanent'

@@ -1,4 +1,4 @@
-/** Starts, stops and suspends the processes of a run. Nodes get a bootstrap list, and otherwise default options. */
+/** Starts, stops and suspends the processes of a run. Nodes get their addresses, and otherwise default options. */
 
 import { assemble } from '../../../../src/node/assemble.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'
@@ -10,6 +10,8 @@ import { Process } from './process.ts'
 
 /** The time between the end of `stop()` and the exit, in which the program sees its last calls fail. */
 const EXIT_MS = 50
+/** The simulation opens no socket. A host in a bootstrap list has a fixed port, which tells a seed that it may have peers. */
+const LISTEN = '127.0.0.1:4001'
 
 export class Cluster {
   readonly world: World
@@ -50,6 +52,7 @@ export class Cluster {
     this.world.alias(`host-${host}`, label)
     const options = {
       name,
+      listen: [LISTEN],
       bootstrap: bootstrap.map((other) => `/memory/host-${other}`),
       ...(expect !== undefined && { controlPlane: { expect } })
     }

@@ -45,7 +45,7 @@ export class Contacts {
     }
     for (const [process, circle] of circles) {
       if (!this.#reached.has(process) && [...circle].some((member) => this.#mayFound(member, circle)))
-        this.#reached.set(process, { at: now, circle })
+        this.#reached.set(process, { at: now, circle: this.#merged(circle) })
       const contacts = this.#contacts.get(process) ?? new Map<Process, Contact>()
       this.#contacts.set(process, contacts)
       for (const other of circle) {
@@ -79,6 +79,17 @@ export class Contacts {
   wasThere(other: Process, process: Process, ms = 0): boolean {
     const [theirs, own] = [this.#reached.get(other), this.#reached.get(process)]
     return theirs !== undefined && theirs.at <= (own?.at ?? this.#now()) - ms && own?.circle.has(other) !== false
+  }
+
+  /** Leaves out the processes of two meshes that have only just met, and so have yet to learn of each other. */
+  #merged(circle: ReadonlySet<Process>): Set<Process> {
+    const now = this.#now()
+    const hasJustMet = (a: Process, b: Process): boolean => {
+      const contact = this.#contacts.get(a)?.get(b)
+      const since = contact !== undefined && contact.until >= this.#sampledAt ? contact.since : now
+      return since > now - SPREAD_MS && [a, b].every((one) => (this.#reached.get(one)?.at ?? now) < since)
+    }
+    return new Set([...circle].filter((a) => ![...circle].some((b) => hasJustMet(a, b))))
   }
 
   #mayFound(process: Process, circle: ReadonlySet<Process>): boolean {

@@ -37,6 +37,8 @@ export class Maps implements Pattern {
   readonly #ready = new Set<Process>()
   readonly #keys = new Map<string, Key>()
   readonly #stops = new Map<Process, Stop>()
+  /** When a process last filled in the default. */
+  #defaultedAt = 0
 
   constructor(program: Program) {
     this.#program = program
@@ -52,7 +54,9 @@ export class Maps implements Pattern {
     this.#replicas.set(process, map)
     this.#checkReady(process, map)
     this.#ready.add(process)
-    if (!map.has(SETTING)) map.set(SETTING, 'default')
+    if (map.has(SETTING)) return
+    map.set(SETTING, 'default')
+    this.#defaultedAt = this.#program.now
   }
 
   /** The map must have what its own disk has stored, and what the awake replicas of the mesh hold or have stored. */
@@ -120,8 +124,9 @@ export class Maps implements Pattern {
       const details = { key, by: change.by.name, at: change.at, values }
       if (new Set(values).size > 1) yield new Violation('the replicas of a map agree', details)
       const hasEffect = deletion === undefined ? typeof values[0] === 'number' : values[0] === undefined
-      // `#checkReady` has judged each default, and one that is concurrent with the setting may win.
-      if (hasEffect || values[0] === 'default' || this.#isExcused(change)) continue
+      // `#checkReady` has found that the process which wrote the default could not know of the setting.
+      const isOverwritten = values[0] === 'default' && this.#defaultedAt > write.at - 1
+      if (hasEffect || this.#program.excuse('separate-meshes', isOverwritten) || this.#isExcused(change)) continue
       yield new Violation(deletion === undefined ? 'a write is not lost' : 'a deleted key does not return', details)
     }
   }

@@ -28,7 +28,14 @@ export class RateLimits implements Pattern {
     const { contacts } = this.#program
     await process.persist(() => process.node.rateLimits.create('daily', { ...QUOTA, distributed: true }).ready)
     if (process.isStopping) return
-    const isFounder = !contacts.expectedBy(process).some((other) => this.#members.includes(other) && other.isActive)
+    // The disk of the last member to stop has all the buckets.
+    const isStored = this.#members.every(
+      (other) =>
+        other.storage === process.storage ||
+        this.#members.some((last) => last.storage === process.storage && last.stoppingAt > other.stoppedAt)
+    )
+    const hasMember = contacts.expectedBy(process).some((other) => this.#members.includes(other) && other.isActive)
+    const isFounder = this.#members.length === 0 || !(hasMember || isStored)
     this.#program.note(`the limit of ${process.name} is ready${isFounder ? ', with no other member' : ''}`)
     if (isFounder) this.#foundings++
     this.#members.push(process)

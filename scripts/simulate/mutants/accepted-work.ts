@@ -1,0 +1,143 @@
+/** Mutants of the rules by which a call either has its effect or fails. */
+
+import type { Mutant } from './types.ts'
+
+const ACCEPTED = { guarantee: 'accepted work is done', scenario: 'accepted-work' } as const
+
+export const acceptedWork: readonly Mutant[] = [
+  // A part is never taken for the whole.
+  {
+    ...ACCEPTED,
+    name: "an aborted upload ends normally on the caller's own node",
+    soon: true,
+    file: 'src/delivery/requests/local-calls.ts',
+    find: '    throw call.reason\n',
+    replace: ''
+  },
+  {
+    ...ACCEPTED,
+    name: 'a call to all leaves out a reconnecting instance',
+    file: 'src/routing/resolver.ts',
+    find: 'this.placed.has(name) ? [] : this.absent.returning(name)',
+    replace: '[]'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a source is not closed',
+    file: 'src/base/source.ts',
+    find: 'await close()',
+    replace: ''
+  },
+  // An unreached mesh is not an empty one.
+  {
+    ...ACCEPTED,
+    name: 'a node whose bootstrap peers are down takes itself for a seed',
+    file: 'src/membership/core/join/join-state.ts',
+    find: 'hasBootstrap ? this.#bootstrap.peers?.length === 0 : !hasDiscovery',
+    replace: 'true'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a node joins through a peer that has not joined',
+    file: 'src/membership/core/join/join-state.ts',
+    find: "standing === 'joined' || this.#former.has(contact.peer)",
+    replace: 'true'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a candidate founds a control plane before it has joined',
+    file: 'src/consensus/control-plane/formation-driver.ts',
+    find: 'this.isCandidate && membership.isJoined &&',
+    replace: 'this.isCandidate &&'
+  },
+  // `ready` means ready.
+  {
+    ...ACCEPTED,
+    name: 'a map is ready before it has fetched a replica',
+    file: 'src/gossip/map-sync.ts',
+    find: "this.#hasReadyCopy || (sources.length === 0 && this.#announcement === 'acknowledged')",
+    replace: 'true'
+  },
+  // A graceful stop loses nothing.
+  {
+    ...ACCEPTED,
+    name: 'a stop does not count the delayed messages that it abandons',
+    file: 'src/delivery/sender/delivery-service.ts',
+    find: 'delayedMessages: this.scheduler.volatile',
+    replace: 'delayedMessages: 0'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a stop does not count the map writes that it abandons',
+    file: 'src/node/lifecycle.ts',
+    find: 'mapWrites: gossip.maps.abandoned',
+    replace: 'mapWrites: 0'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a stop does not count the rumours that it abandons',
+    file: 'src/node/lifecycle.ts',
+    find: 'rumours: gossip.abandoned',
+    replace: 'rumours: 0'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a stop does not hand over its share of a quota',
+    file: 'src/node/lifecycle.ts',
+    find: 'await services.rates.drained()',
+    replace: 'await undefined'
+  },
+  // What is gone stays gone.
+  {
+    ...ACCEPTED,
+    name: 'a waking node passes on the members that have stopped meanwhile',
+    file: 'src/membership/core/chunks.ts',
+    find: 'record && member.isConfirmed &&',
+    replace: 'record &&'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a replica takes back a write that it has deleted',
+    file: 'src/gossip/core/observed-remove-map.ts',
+    find: 'cell !== undefined && !this.context.has(cell)',
+    replace: 'cell !== undefined'
+  },
+  // One caller's trouble is its own.
+  {
+    ...ACCEPTED,
+    name: "a bad item fails other callers' items",
+    file: 'src/pipeline/core/machine.ts',
+    find: 'const items = itemsOf(item.batch)\n      this.#drop(items, effects, item)',
+    replace: 'const items = [...this.#items.values()]\n      this.#drop(items, effects, item)'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a handler fails when another has committed first',
+    file: 'src/agent/handlers/reruns.ts',
+    find: 'return hasConflicted && !this.#hasCommitted',
+    replace: 'return false'
+  },
+  // A node refuses what it cannot guarantee.
+  {
+    ...ACCEPTED,
+    name: 'two hosts commit exactly-once messages to their own states',
+    file: 'src/agent/host/local-state-monitor.ts',
+    find: 'if (!isPerNode) state.splitError =',
+    replace: 'if (false) state.splitError ='
+  },
+  {
+    ...ACCEPTED,
+    name: 'a sender without a disk accepts an exactly-once id',
+    file: 'src/delivery/sender/ids/exactly-once-ids.ts',
+    find: 'if (store().durable) return',
+    replace: 'return'
+  },
+  // A change is announced once it is true.
+  {
+    ...ACCEPTED,
+    name: 'a candidate is announced as the leader before it leads',
+    file: 'src/consensus/election.ts',
+    find: 'holder === undefined || holder.waiter.startsWith(this.#prefix)',
+    replace: 'holder === undefined'
+  }
+]
