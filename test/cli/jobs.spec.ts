@@ -84,6 +84,18 @@ describe('the job commands', () => {
     assert.match((await run('cancel', 'b')).stderr, /^ERR_NO_SUCH_MESSAGE/)
   })
 
+  it('exit with an error if the stop abandons work', async () => {
+    await node.stop('SIGKILL')
+    await start('--drain-timeout', '200')
+    const sending = run('send', 'worker', 'hang')
+    await node.printed(/started hang/)
+    const { code, stderr } = await node.stop('SIGTERM')
+    await sending
+    await start('--drain-timeout', '1h')
+    assert.equal(code, 1)
+    assert.match(stderr, /ERR_ABANDONED: The node has stopped and abandoned 1 message\./)
+  })
+
   it('stop draining on a second signal, or at --drain-timeout [slow]', async () => {
     const hang = async () => {
       await run('send', 'worker', 'hang', '--delivery', 'at-most-once')

@@ -104,7 +104,7 @@ export class QueueDispatcher implements WaySender<string> {
     this.#losses = new QueueLosses(self, members, (peer, notice) =>
       peer === self ? local.notify(notice) : sendMissed(peer, notice)
     )
-    this.#witness = new BacklogWitness(context, members, (notice) => this.lost(notice))
+    this.#witness = new BacklogWitness(context, members, (notice) => this.lost(notice, 'elsewhere'))
   }
 
   /** Records the member that a peer announces under `key`; undefined withdraws it. */
