@@ -232,6 +232,8 @@ describe('an acknowledged subscription gets no ERR_GAP', () => {
     await using mesh = await createMesh({ nodes: 2 })
     const seen = await read(mesh, 0, STREAM, LOG)
     await mesh.advance(1_000)
+    // A node that is cut off accepts publications only for a subscriber that it knows.
+    readAll(await open(mesh, 1, {}, 'other'))
     mesh.partition([0], [1])
     await publish(mesh, 1, numbers(OVERFLOW), 'other')
     await mesh.advance(70_000)
