@@ -21,5 +21,6 @@ describe('scheduled sends on a real clock [slow]', () => {
     await (await agent.send('worker', 'soon', { at })).settled
     assert(Date.now() >= at.getTime())
     assert.deepEqual(received, ['soon'])
+    await assert.rejects(node.stop(), { code: 'ERR_ABANDONED', details: { delayedMessages: 100_000 } })
   })
 })
