@@ -7,6 +7,8 @@ import type { MembershipEvent } from './types.ts'
 export interface JoinPlan {
   readonly hasBootstrap: boolean
   readonly hasDiscovery: boolean
+  /** The node has no disk, but an address that the peers of an earlier process would dial again. */
+  readonly mayHaveForgotten?: boolean
   /** The peers from earlier runs. */
   readonly remembered: readonly { readonly peer: string; readonly hasLeft?: boolean | undefined }[]
 }
