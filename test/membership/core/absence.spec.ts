@@ -69,6 +69,15 @@ describe('membership after an absence', () => {
     })
   }
 
+  it('accepts its only peer after a restart with the clock set back', () => {
+    const network = begin(names(2), { seed: 1 }, () => 0.5, 500, 1)
+    assertConverges(network, 10_000, 'at the start')
+    network.crash('n01')
+    network.run(100)
+    network.start('n01', { skew: -500_000 })
+    assertConverges(network, 2_000, 'after the restart')
+  })
+
   it('notices a sleep that monotonic time does not show', () => {
     const network = ring({ seed: 1 })
     const { machine } = network.nodes.get('n00')!
