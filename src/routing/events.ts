@@ -11,6 +11,3 @@ export type PeerEvent =
   | { kind: 'peer-joined'; peer: string; name: string }
   | { kind: 'peer-left'; peer: string; name: string; reason: string }
   | { kind: 'peer-suspect'; peer: string; name: string }
-
-/** `count` sends with `to: 'all'` or calls of `gather()` have left out an instance, because its node is reconnecting. */
-export type SkipEvent = { kind: 'instance-skipped'; agent: string; instance: string; peer: string; count: number }
