@@ -5,6 +5,7 @@ import { openInternals } from '../kit/node-internals.ts'
 import { numbers } from '../kit/numbers.ts'
 import { meetLate } from './late-meeting.ts'
 import { readAll, type Seen } from './loops.ts'
+import { opened } from './opened.ts'
 
 const MINUTE = 60_000
 const HOURS = 180 * MINUTE
@@ -25,7 +26,7 @@ async function publish(mesh: Mesh, ...values: unknown[]): Promise<void> {
 async function subscribe(mesh: Mesh, kinds = KINDS, node = SUBSCRIBER, name = 'reader'): Promise<Seen[]> {
   const agent = await mesh.nodes[node]!.agent(name)
   const subscriptions = kinds.map((kind) => agent.subscribe('orders', kind))
-  await Promise.all(subscriptions.map(({ ready }) => ready))
+  await Promise.all(subscriptions.map(opened))
   return subscriptions.map(readAll)
 }
 
@@ -186,7 +187,7 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       await using mesh = await meshOf(2, PUBLISHER)
       await isolate(mesh)
       const member = (await mesh.nodes[SUBSCRIBER]!.agent('former')).subscribe('orders', POOL)
-      await member.ready
+      await opened(member)
       await member.close()
       await heal(mesh)
       await publish(mesh, 0, 1)
@@ -229,7 +230,7 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
         if (isLate) await isolate(mesh, 7)
         // Broadcasts do not serve a leading wildcard.
         const subscription = reader.subscribe('*', { delivery })
-        await subscription.ready
+        await opened(subscription)
         const { data, gaps } = readAll(subscription)
         for (const [i, shop] of shops.entries()) await shop.publish('orders', i)
         await heal(mesh)

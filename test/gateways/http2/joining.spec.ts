@@ -99,10 +99,10 @@ describe('a gateway that has not joined the mesh', () => {
       assert.deepEqual([url, status, headers.get('retry-after'), headers.get('connection')], [url, 503, '1', 'close'])
     }
     assert.match((await stdio).error.message, /has not joined the mesh/)
-    // Its remote agent can be listed by now, but does not make it healthy.
+    // Its remote agent is not the whole list, and does not make it healthy.
     assert.deepEqual(
       [(await fetch(`${relay.url}/agents`)).status, (await fetch(`${relay.url}/healthz`)).status],
-      [200, 503]
+      [503, 503]
     )
   })
 

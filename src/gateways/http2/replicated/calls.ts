@@ -37,8 +37,12 @@ export async function requestAsJob(
   const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, signal }
   // A new job would wait for days for a misspelt agent.
   const mayBeUnlisted = components.discovery.crowded || isPlaced || components.awaitsReturn(agent)
-  const isUnknown = !mayBeUnlisted && Iterator.from(components.agents(agent)).next().done
-  if (isUnknown && !(options.id && (await jobs.get(agent, options.id, { timeout, signal })))) throw noAgentError(agent)
+  const isUnknown = (): boolean => !mayBeUnlisted && Iterator.from(components.agents(agent)).next().done === true
+  if (isUnknown() && !(options.id && (await jobs.get(agent, options.id, { timeout, signal })))) {
+    // Only a node that has joined knows that the agent is missing.
+    await components.joinGate.hold([agent])
+    if (isUnknown()) throw noAgentError(agent)
+  }
   const { id } = await inTrace(call, () => proxy.send(targetOf(agent, call), call.data, options))
   // The default timeout leaves out the way to the voters, which takes long for a large request on a slow link.
   const deadline = (rest.timeout === undefined ? clock.monotonic() : began) + timeout
