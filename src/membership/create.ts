@@ -7,10 +7,14 @@ import { bootstrapFile } from './bootstrap.ts'
 import { MembershipDriver } from './driver.ts'
 import type { DuplicateIdentityEvent } from './types.ts'
 
+const FIXED_PORT = /\/(tcp|udp)\/[1-9]/
+
 interface Config {
   name: string
   region: string | undefined
   zone: string | undefined
+  listen: readonly string[]
+  dataDir: string | undefined
   bootstrap: readonly string[]
   bootstrapFile: string | undefined
   libp2p?: { peerDiscovery?: readonly unknown[] | undefined } | undefined
@@ -27,6 +31,7 @@ interface Components
 /** Creates the membership service and registers its protocol. It stays idle until `start`. */
 export function createMembership(config: Config, { host, links, clock, rng, emit }: Components): MembershipDriver {
   const { name, region, zone, bootstrap, bootstrapFile: file, limits } = config
+  const isDisklessSeed = config.dataDir === undefined && bootstrap.length === 0 && file === undefined
   return new MembershipDriver({
     host,
     links,
@@ -38,6 +43,7 @@ export function createMembership(config: Config, { host, links, clock, rng, emit
     options: {
       bootstrap: file === undefined ? bootstrap : async () => [...bootstrap, ...(await bootstrapFile(file)())],
       hasDiscovery: (config.libp2p?.peerDiscovery?.length ?? 0) > 0,
+      mayHaveForgotten: isDisklessSeed && config.listen.some((address) => FIXED_PORT.test(address)),
       failureTimeout: limits.failureTimeout,
       maxMembers: limits.members,
       fullMeshLimit: config.overlay === 'auto' ? limits.fullMesh : limits.members

@@ -74,6 +74,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     const {
       bootstrap = [],
       hasDiscovery = false,
+      mayHaveForgotten = false,
       recordLifetime = RECORD_LIFETIME_MS,
       leaveTimeout = LEAVE_TIMEOUT_MS,
       ...rest
@@ -83,7 +84,11 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#options = withDefaults(rest)
     this.#leaveTimeout = leaveTimeout
     this.#bootstrap = typeof bootstrap === 'function' ? bootstrap : async () => bootstrap
-    this.#sources = { hasBootstrap: typeof bootstrap === 'function' || bootstrap.length > 0, hasDiscovery }
+    this.#sources = {
+      hasBootstrap: typeof bootstrap === 'function' || bootstrap.length > 0,
+      hasDiscovery,
+      mayHaveForgotten
+    }
     this.#signer = new RecordSigner(host, clock, recordLifetime, (signed) => this.#handle({ kind: 'record', signed }))
     const record = { peer: host.peer, ...self, addresses: [], incarnation: Math.floor(clock.now()), expires: 0 }
     this.#machine = new MembershipMachine(record, rest, () => rng.random())

@@ -78,6 +78,8 @@ export interface MembershipDriverOptions extends Partial<MembershipOptions> {
   bootstrap?: readonly string[] | BootstrapSource
   /** Whether discovery modules find peers. Such a node is no seed. Default false. */
   hasDiscovery?: boolean
+  /** Set on a seed that has a fixed port and no disk. It waits briefly for former peers. Default false. */
+  mayHaveForgotten?: boolean
   /** Validity of the signed record in ms. It is renewed halfway through. Default: one hour. */
   recordLifetime?: number
   /** How long `stop` waits for peers to acknowledge the leave notice, in ms. Default 500. */

@@ -130,6 +130,19 @@ describe('calls before the first join', () => {
     await Promise.all([first, second].map((node) => node.ready({ timeout: 20_000 })))
   })
 
+  it('reach the former peers of a restarted seed that has no disk', async () => {
+    const options = { listen: [`127.0.0.1:${await freePort()}`], logger: false } as const
+    const former = await createNode(options)
+    await using peer = await createNode({ bootstrap: options.listen, logger: false })
+    await peer.ready()
+    const subscription = (await peer.agent('audit')).subscribe('orders')
+    await subscription.ready
+    await former.stop()
+    await using seed = await createNode(options)
+    const published = await (await seed.agent('shop')).publish('orders', 1, AT_LEAST_ONCE)
+    assert.equal(published.subscribers, 1)
+  })
+
   it('are not held on a node that is its own bootstrap peer', async () => {
     const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
     await using node = await createNode({ listen: [address], bootstrap: [address], logger: false })

@@ -3,8 +3,8 @@
 import type { Publication } from '../common/publication.ts'
 import type { PubSubComponents } from '../common/types.ts'
 
-/** It is below the default timeout of an acknowledged publication. */
-const FIRST_JOIN_MS = 4_000
+/** It outlasts a seed's wait for its former peers, and is below the default timeout of a publication with `waitFor`. */
+const FIRST_JOIN_MS = 4_750
 
 interface Components extends Pick<PubSubComponents, 'membership'> {
   /** Publications may no longer have to wait. */

@@ -53,7 +53,8 @@ export class JoinState {
   plan(plan: JoinPlan): void {
     this.#plan = plan
     for (const { peer } of plan.remembered) this.#former.add(peer)
-    const expectsPeers = plan.hasDiscovery || plan.remembered.some(({ hasLeft }) => hasLeft !== true)
+    const expectsPeers =
+      plan.hasDiscovery || plan.mayHaveForgotten || plan.remembered.some(({ hasLeft }) => hasLeft !== true)
     if (expectsPeers) this.#graceUntil = this.#view.now + GRACE_MS
   }
 
