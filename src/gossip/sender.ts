@@ -27,7 +27,7 @@ interface Pull {
 /** In place of a map's ID, which is never empty. */
 const RUMOURS = ''
 /** A map's answer ends with a census, and is given up after this much time without progress. */
-export const FETCH_TIMEOUT_MS = 2_000
+const FETCH_TIMEOUT_MS = 2_000
 /** An answer with rumours has no end, and is taken to be empty if it has not begun after this many round trips. */
 const ANSWER_ROUND_TRIPS = 2
 /** A broadcast that never catches up must not prevent all repairs. */
