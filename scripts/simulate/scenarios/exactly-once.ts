@@ -24,7 +24,7 @@ export const exactlyOnce: Scenario = {
     const concurrency = chance.pick([1, 1, 4])
     const exchange = await DurableWorkload.open(sim, {
       host: async (_, node, lives) => {
-        const agent = await node.agent('worker')
+        const agent = await node.agent('worker', { coordinated: false })
         agent.receive(
           async ({ data }: { data: Note }, ctx) => {
             if (data.poison && poisonous) return ctx.term('poison')

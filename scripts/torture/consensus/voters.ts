@@ -100,7 +100,7 @@ export class Voters implements AsyncDisposable {
       name: `host-${i}`,
       listen: [listen],
       bootstrap: this.hosts.flatMap((host, other) => (other === i || host.exited ? [] : host.addresses.slice(0, 1))),
-      ...(i < this.count && { dataDir: this.path(String(i)) })
+      dataDir: this.path(String(i))
     }
     return hostProcess(HOST_SCRIPT, options, i < this.count ? {} : undefined, network?.namespace(i))
   }

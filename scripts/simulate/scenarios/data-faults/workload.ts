@@ -55,6 +55,7 @@ export class Workload {
     }
     await node.agent('mailer', { receive: ({ data }) => void this.items[data]!.runs++ })
     const ledger = await node.agent('ledger', {
+      coordinated: false,
       receive: async ({ data }, ctx) => {
         const key = String(data)
         await ctx.commit([{ type: 'put', key, value: ((await ctx.state.get(key)) ?? 0) + 1 }])
