@@ -205,7 +205,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 10)
     await sender.send('counter', 1, LONG_WAIT)
     assert.equal(await agent.state.get('total'), 11)
-    const here = await a.agent('counter')
+    const here = await a.agent('counter', { coordinated: false })
     here.receive(add, ONCE)
     await sender.send({ name: 'counter', peer: a.peerId }, 3, LONG_WAIT)
     assert.equal(await here.state.get('total'), 3)
