@@ -277,7 +277,7 @@ export class Services {
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers
     this.gossip = createGossip(config, { ...networkTier, neighbours: () => this.overlay.neighbours })
-    this.rates = new RateLimitDriver({ ...networkTier, listen: config.listen })
+    this.rates = new RateLimitDriver(networkTier)
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({
       ...deliveryTier,

@@ -20,8 +20,6 @@ export interface RateLimitDriverComponents {
   links: Links
   membership: Membership
   store: () => Store
-  /** The node's listen multiaddrs. */
-  listen?: readonly string[]
   authority: Pick<Authorizer, 'policy' | 'checkHost' | 'refusalOfHost' | 'refusalOfOwn' | 'onChange'>
   emit: (event: RateLimitEvent) => void
 }
@@ -31,9 +29,6 @@ type Entries = Map<string, RateEntry | undefined>
 
 /** Each distributed limit takes one entry in the membership view. */
 const MAX_LIMITS = 1_000
-/** Peers dial a seed again within this time of its restart. */
-const REDIAL_MS = 4_000
-const FIXED_PORT = /\/(tcp|udp)\/[1-9]/
 
 export class RateLimitDriver implements LinkHandler {
   readonly protocol = RATE_LIMITS
@@ -41,15 +36,11 @@ export class RateLimitDriver implements LinkHandler {
   readonly #components: RateLimitDriverComponents
   readonly #limits = new Map<string, RateLimiter>()
   readonly #stored: StoredBuckets
-  /** Until this monotonic time, the node may be a restarted seed that its peers have yet to find. */
-  readonly #redialUntil: number
   readonly #leave: () => void
 
   constructor(components: RateLimitDriverComponents) {
     this.#components = components
     this.#stored = new StoredBuckets(components.store, components.clock)
-    const hasFixedPort = components.listen?.some((address) => FIXED_PORT.test(address))
-    this.#redialUntil = components.clock.monotonic() + (hasFixedPort ? REDIAL_MS : 0)
     components.links.register(this)
     this.#leave = components.membership.subscribe((event) => this.#onMembership(event))
     components.authority.onChange((cause) => {
@@ -70,8 +61,7 @@ export class RateLimitDriver implements LinkHandler {
     if (refusal !== undefined) throw refusal
     const { clock, membership, emit } = this.#components
     const send = (to: string, message: RateMessage): void => this.#send(to, message)
-    const shared = { clock, membership, emit, send, stored: this.#stored, redialUntil: this.#redialUntil }
-    const limit = new RateLimiter(shared, definition)
+    const limit = new RateLimiter({ clock, membership, emit, send, stored: this.#stored }, definition)
     this.#limits.set(id, limit)
     limit.start(() => this.#sync(limit, this.#entries(id)))
     return asRateLimit(limit)

@@ -16,8 +16,6 @@ export interface RateLimiterComponents {
   clock: Clock
   membership: Membership
   stored: StoredBuckets
-  /** Until this monotonic time, a lone node without a disk does not start a distributed limit afresh. */
-  redialUntil: number
   send: (to: string, message: RateMessage) => void
   emit: (event: RateLimitEvent) => void
 }
@@ -114,7 +112,7 @@ export class RateLimiter {
     const isKept = this.#components.stored.isDurable
       ? !this.#hasSaveFailed || (!isAlone && isHandedOver)
       : isAlone || isHandedOver
-    return isKept ? 0 : table.size
+    return isKept ? 0 : table.buckets().reduce((count) => count + 1, 0)
   }
 
   /** Restores the stored buckets. A distributed limit then calls `share`, which passes it the other participants. */
@@ -149,7 +147,6 @@ export class RateLimiter {
         await joining
         this.#unsettle(Math.floor(clock.now()))
       } else this.#announce()
-      await this.#formerPeers()
       this.#hasJoined = true
       this.checkJoined()
       await membership.announced(this.#announce(), { signal })
@@ -162,14 +159,6 @@ export class RateLimiter {
   #unsettle(since: number): void {
     this.#announce({ since })
     this.handle({ kind: 'unsettle', since })
-  }
-
-  /** A seed without a disk cannot tell its first start from a restart, after which its peers have the buckets. */
-  #formerPeers(): Promise<void> | undefined {
-    const { membership, clock, stored, redialUntil } = this.#components
-    const timeout = redialUntil - clock.monotonic()
-    if (timeout <= 0 || stored.isDurable) return undefined
-    return withDeadline(membership.joined(1, { signal: this.#closing.signal }), clock, { timeout }).catch(() => {})
   }
 
   /** Stops granting if the node has lost the mesh. Calls without a timeout of their own fail unless it returns soon. */

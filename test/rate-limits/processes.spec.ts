@@ -3,6 +3,7 @@ import { createNode, type Node } from '../../src/index.ts'
 import { freePort } from '../kit/free-port.ts'
 import { hostProcess } from '../kit/host-process.ts'
 import { record } from '../kit/record.ts'
+import { until } from '../kit/until.ts'
 import { share } from './scripts.ts'
 
 type Scripts = typeof import('./scripts.ts')
@@ -48,6 +49,8 @@ describe('rate limits shared between processes', () => {
     assert.equal(await remaining(old, 'ada', 12), 18)
     await host.kill()
     assert.deepEqual([await remaining(old, 'ada'), await remaining(old, 'bob')], [8, 14])
+    // A node that never knew the killed one as a participant withholds nothing for it.
+    await until('the seed to drop the killed node', () => seed.peers().length === 1)
     await share(seed, limits)
     await old.stop()
     assert.deepEqual([await remaining(seed, 'ada', 30), await remaining(seed, 'bob', 30)], [16, 28])

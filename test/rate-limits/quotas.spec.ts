@@ -122,6 +122,17 @@ describe('the quota of each key', () => {
     })
   }
 
+  it('is whole for an owner that calls as soon as it wakes', async () => {
+    await using mesh = await sharedMesh(3)
+    mesh.pause(1)
+    assert.equal(await take(mesh.nodes[0]!, 'both'), 20)
+    await mesh.advance(20_000)
+    mesh.resume(1)
+    const granted = await take(mesh.nodes[1]!, 'both')
+    assert.ok(granted <= 10, `${granted} granted after waking`)
+    assert.deepEqual(await left(mesh.nodes[1]!), [0, 18, 30])
+  })
+
   it('is whole for a node that slept while all others were replaced', async () => {
     await using mesh = await createMesh({ nodes: 4 })
     const [seed, laptop, old, next] = mesh.nodes as [Node, Node, Node, Node]
@@ -189,6 +200,34 @@ describe('the quota of each key', () => {
     await mesh.run(started.promise)
     await host.stop()
     assert.deepEqual([granted, await take(caller, 'partial')], [3, 15])
+  })
+
+  it('is handed over on a path that is longer than the interval of probes', async () => {
+    await using mesh = await createMesh({ nodes: 2, latency: [300, 300] })
+    for (const node of mesh.nodes) await join(node)
+    await use(mesh.nodes[1]!)
+    await mesh.nodes[0]!.stop()
+    assert.deepEqual(await left(mesh.nodes[1]!), [0, 18, 30])
+  })
+
+  it('is granted to a sequential caller at the refill rate on a long path', async () => {
+    await using mesh = await createMesh({ nodes: 2, latency: [50, 50] })
+    for (const node of mesh.nodes) await join(node, { capacity: 200, refillRate: 200, distributed: true })
+    for (const { rateLimits } of mesh.nodes) {
+      const start = mesh.now
+      for (let i = 0; i < 3_000; i++) await rateLimits.acquire(ID, 1, { wait: true })
+      assert.ok(mesh.now - start < 22_000, `3,000 tokens took ${mesh.now - start} ms`)
+    }
+  })
+
+  it('is granted at their share to the nodes that a very slow participant would hold up', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    for (const node of mesh.nodes) await join(node, { capacity: 30, refillRate: 30, distributed: true })
+    mesh.setLink(2, { latency: [700, 700] })
+    const start = mesh.now
+    const calls = Array.from({ length: 400 }, () => mesh.nodes[1]!.rateLimits.acquire(ID, 1, { wait: true }))
+    await mesh.run(Promise.all(calls))
+    assert.ok(mesh.now - start < 35_000, `400 tokens took ${mesh.now - start} ms`)
   })
 
   it('is kept for 20,000 keys that call at once, through a change of the owner', async () => {

@@ -46,6 +46,8 @@ export class LimitOwner implements Role {
   #share = 1
   #holders = 1
   #now = 0
+  /** When this node last ran much later than it was due. Its own stall is not the silence of a participant. */
+  #resumedAt = Number.NEGATIVE_INFINITY
   #isServing = false
   /** Whether a merge has changed buckets that the other participants have yet to be sent. */
   #hasNews = false
@@ -85,9 +87,14 @@ export class LimitOwner implements Role {
   receive(from: string, message: RateMessage, now: number): void {
     if (message.kind !== 'report' || !this.#state.participants.has(from)) return
     if (message.seq === 1 && message.session !== this.#replicas.get(from)?.session.id) {
+      const former = this.#replicas.get(from)
+      const isLate = former === undefined ? this.#absent.get(from)!.silentAt <= now : former.isLate && !former.isMerged
+      // Dropping can add debits, which the new session must not wait for.
       this.#drop(from, true)
+      const opened = new Replica(message.session, this.#debits, now)
+      opened.isLate = isLate && this.#state.table.isInformed
       this.#absent.delete(from)
-      this.#replicas.set(from, new Replica(message.session, this.#debits, now))
+      this.#replicas.set(from, opened)
     }
     const replica = this.#replicas.get(from)
     if (replica?.session.id !== message.session) return
@@ -179,9 +186,8 @@ export class LimitOwner implements Role {
   step(now: number): void {
     const { table } = this.#state
     this.#now = now
-    const patience = patienceOf(table.quota)
-    for (const [peer, { waitingSince }] of this.#replicas)
-      if (waitingSince + patience <= now) this.#endSession(peer, now, now)
+    if (now - this.wakeAt > RETRY) this.#resumedAt = now
+    for (const [peer, replica] of this.#replicas) if (this.#silentAt(replica) <= now) this.#endSession(peer, now, now)
     const isComplete = this.#state.isSettled && this.#measureShare()
     // A participant that is silent may hold the history.
     if (isComplete && !table.isInformed && this.#absent.size === 0) {
@@ -191,6 +197,10 @@ export class LimitOwner implements Role {
     this.#isServing = isComplete && table.isInformed && !this.#state.isLeaving
     if (this.#isServing) this.#requests.serve(this.#share, now, this.#answer)
     if (this.#held.length > 0) this.#release()
+  }
+
+  #silentAt({ waitingSince }: Replica): number {
+    return Math.max(waitingSince, this.#resumedAt) + patienceOf(this.#state.table.quota)
   }
 
   #awaitsSession(): boolean {
@@ -203,7 +213,8 @@ export class LimitOwner implements Role {
     if (this.#awaitsSession()) return false
     let holders = 1
     let { parts } = this.#state.participants
-    for (const { isMerged, isSettled } of this.#replicas.values()) {
+    for (const { isMerged, isSettled, isLate } of this.#replicas.values()) {
+      if (!isMerged && isLate) continue
       if (!isMerged) return false
       // A node that has not settled uses no share, here or elsewhere.
       if (isSettled) holders++
@@ -232,7 +243,7 @@ export class LimitOwner implements Role {
         const departed = next.seq === 1 ? participants.departed : []
         sink.push({ kind: 'send', to, message: { kind: 'update', id, departed, ...next } })
       }
-      wakeAt = Math.min(wakeAt, replica.session.probeAt, replica.waitingSince + patienceOf(table.quota))
+      wakeAt = Math.min(wakeAt, replica.session.probeAt, this.#silentAt(replica))
     }
     for (const [to, absent] of this.#absent) {
       if (absent.resetAt <= now) {

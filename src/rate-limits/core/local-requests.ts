@@ -22,6 +22,8 @@ export class LocalRequests {
   readonly #demands = new Map<string, TokenDemand>()
   #waiting = 0
   #asks = 0
+  /** How long the latest grant took that did not wait for a refill, in ms. */
+  #roundTrip = 0
   #reach = Number.POSITIVE_INFINITY
   /** Whether the owner's answers take a round trip, which a prefetch can save. */
   prefetches = false
@@ -89,6 +91,7 @@ export class LocalRequests {
     demand.lease(tokens, until)
     while (line.length > 0 && demand.spend(line[0]!.tokens, now)) end(line.shift()!, demand, true, now, sink)
     if (asked?.number === number) {
+      if (tokens > 0 && !demand.isShort) this.#roundTrip = now - asked.at
       demand.asked = undefined
       if (remaining === undefined)
         for (const { ticket } of line.splice(0)) sink.push({ kind: 'full', ticket, of: 'keys' })
@@ -143,8 +146,8 @@ export class LocalRequests {
     if (demand.line.length === 0 || demand.asked !== undefined) return
     const covered = demand.line.slice(0, MAX_NEEDS)
     const number = ++this.#asks
-    demand.asked = { number, last: covered.reduce((most, { ticket }) => Math.max(most, ticket), 0) }
-    const ahead = this.prefetches ? demand.ahead(now) : 0
+    demand.asked = { number, last: covered.reduce((most, { ticket }) => Math.max(most, ticket), 0), at: now }
+    const ahead = this.prefetches ? demand.ahead(now, this.#roundTrip) : 0
     this.#submit({ key, number, needs: covered.map(({ tokens }) => tokens), ahead, patient: demand.isShort })
   }
 }

@@ -12,6 +12,8 @@ export class Replica {
   /** Whether it has also acknowledged a frame, so that no earlier reset can end the session. Then its share counts. */
   isMerged = false
   isSettled = false
+  /** Whether the owner had already gone on without the participant. It then does not wait for the table. */
+  isLate = false
   /** When the last report arrived, in monotonic ms. */
   heardAt: number
   /** A lower bound on the participant's clock minus the owner's. */

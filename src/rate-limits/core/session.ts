@@ -38,6 +38,8 @@ export class Session {
   readonly id: number
   #sent = 0
   #acked = 0
+  /** The last frame whose acknowledgement matters. On a long path, waiting for those of probes would never end. */
+  #awaited = 0
   #received = 0
   #owesAck = false
   #sentAt: number
@@ -69,12 +71,12 @@ export class Session {
 
   /** When to send an empty frame, which reveals a lost one. */
   get probeAt(): number {
-    return this.#acked < this.#sent ? this.#sentAt + RETRY : Number.POSITIVE_INFINITY
+    return this.#acked < this.#awaited ? this.#sentAt + RETRY : Number.POSITIVE_INFINITY
   }
 
   /** Whether the peer has acknowledged everything, including a whole copy. */
   get isIdle(): boolean {
-    return this.#acked === this.#sent && this.#copy === undefined
+    return this.#acked >= this.#awaited && this.#copy === undefined
   }
 
   /** Starts a copy of the table, or starts it again. */
@@ -91,7 +93,7 @@ export class Session {
     }
     if (ack > this.#acked) {
       this.#acked = ack
-      this.#waitingSince = ack < this.#sent ? now : Number.POSITIVE_INFINITY
+      this.#waitingSince = ack < this.#awaited ? now : Number.POSITIVE_INFINITY
     }
     return true
   }
@@ -100,12 +102,17 @@ export class Session {
   next(hasItems: boolean, now: number): number | undefined {
     const hasContent = (hasItems && this.#sent - this.#acked < WINDOW) || this.#mayCopy(0)
     const isNumbered = hasContent || this.#sent === 0 || this.probeAt <= now
+    if (isNumbered) {
+      this.#sent++
+      this.#sentAt = now
+    }
+    if (hasItems || this.#copy !== undefined || (isNumbered && this.#sent === 1)) {
+      this.#awaited = this.#sent
+      this.#waitingSince = Math.min(this.#waitingSince, now)
+    }
     if (!isNumbered && !this.#owesAck) return undefined
     this.#owesAck = false
-    if (!isNumbered) return 0
-    this.#sentAt = now
-    this.#waitingSince = Math.min(this.#waitingSince, now)
-    return ++this.#sent
+    return isNumbered ? this.#sent : 0
   }
 
   /** Whether the frame that `next` has just numbered may carry items. A probe beyond the window does not. */

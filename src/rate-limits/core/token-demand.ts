@@ -16,9 +16,9 @@ interface Waiter extends Request {
   parkedAt: number
 }
 
-/** Demand decays with this time constant. The prefetch is a fraction of it: about 100 ms of tokens. */
+/** Demand decays with this time constant. A prefetch covers two round trips of it, from 100 ms up to this time. */
 const DECAY_MS = 1_000
-const PREFETCH_FRACTION = 0.1
+const MIN_PREFETCH_MS = 100
 
 /**
  * Requests are served in FIFO order, so small ones cannot starve a large one. A waiting request above the owner's reach
@@ -27,8 +27,8 @@ const PREFETCH_FRACTION = 0.1
 export class TokenDemand {
   line: Waiter[] = []
   parked: Waiter[] = []
-  /** The unanswered ask: its number and the last ticket that it covers. */
-  asked: { number: number; last: number } | undefined
+  /** The unanswered ask: its number, the last ticket that it covers, and its time. */
+  asked: { number: number; last: number; at: number } | undefined
   /** Whether the owner has lacked the tokens for the first request. The queue then holds only waiting requests. */
   isShort = false
   /** The owner's remaining tokens at its last answer. */
@@ -103,8 +103,9 @@ export class TokenDemand {
   }
 
   /** The number of tokens to prefetch, estimated from recent demand. */
-  ahead(now: number): number {
-    return Math.floor(this.#spent * Math.exp((this.#spentAt - now) / DECAY_MS) * PREFETCH_FRACTION)
+  ahead(now: number, roundTrip: number): number {
+    const ms = Math.min(DECAY_MS, Math.max(MIN_PREFETCH_MS, 2 * roundTrip))
+    return Math.floor(this.#spent * Math.exp((this.#spentAt - now) / DECAY_MS) * (ms / DECAY_MS))
   }
 }
 
