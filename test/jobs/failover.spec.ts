@@ -120,12 +120,13 @@ describe('replicated jobs under failures', () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     const leader = await kit.leader()
-    await mesh.nodes[leader]!.agent('worker', { receive: () => new Promise(() => {}) })
-    await front.send('worker', 1, { ...REPLICATED, id: 'before' })
+    // The dead worker lacks the later job's type. Otherwise it might be chosen before its death is known.
+    await mesh.nodes[leader]!.agent('worker', { receive: { old: () => new Promise(() => {}) } })
+    await front.send('worker', 1, { ...REPLICATED, id: 'before', type: 'old' })
     await mesh.advance(500)
     mesh.crash(leader)
-    await mesh.nodes[4]!.agent('worker', { receive: () => 'done' })
-    await front.send('worker', 1, { ...REPLICATED, id: 'after' })
+    await mesh.nodes[4]!.agent('worker', { receive: { old: () => 'done', new: () => 'done' } })
+    await front.send('worker', 1, { ...REPLICATED, id: 'after', type: 'new' })
     assert.equal(await jobs.result('worker', 'after', { timeout: 1_000 }), 'done')
     assert.equal((await jobs.get('worker', 'before'))?.state, 'running')
     assert.equal(await jobs.result('worker', 'before'), 'done')
