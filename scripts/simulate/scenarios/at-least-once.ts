@@ -15,7 +15,14 @@ import type { Scenario } from './types.ts'
 const MANY_RETRIES = 30
 
 /** The error codes that a send may fail with in this scenario. */
-const REASONS = new Set(['ERR_MAX_RETRIES', 'ERR_TTL', 'ERR_TIMEOUT', 'ERR_NO_RESPONDERS', 'ERR_QUEUE_FULL'])
+const REASONS = new Set([
+  'ERR_MAX_RETRIES',
+  'ERR_TTL',
+  'ERR_TIMEOUT',
+  'ERR_NO_RESPONDERS',
+  'ERR_NOT_JOINED',
+  'ERR_QUEUE_FULL'
+])
 
 interface Send {
   number: number

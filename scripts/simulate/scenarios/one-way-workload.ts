@@ -3,7 +3,7 @@ import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 
-const REASONS = ['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_NO_RESPONDERS', 'ERR_CIRCUIT_OPEN']
+const REASONS = ['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_NO_RESPONDERS', 'ERR_NOT_JOINED', 'ERR_CIRCUIT_OPEN']
 
 /** A workload of numbered at-most-once messages from one sender to one receiver. */
 export class OneWayWorkload {

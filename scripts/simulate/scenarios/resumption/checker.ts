@@ -6,7 +6,7 @@ import { KINDS } from './kinds.ts'
 import type { Episode, Plan } from './plan.ts'
 
 /** The errors of a call whose peer has exited. */
-const LOST_PEER = ['ERR_LINK_CLOSED', 'ERR_NO_RESPONDERS', 'ERR_PEER_UNREACHABLE', 'ERR_PIPELINE']
+const LOST_PEER = ['ERR_LINK_CLOSED', 'ERR_NO_RESPONDERS', 'ERR_NOT_JOINED', 'ERR_PEER_UNREACHABLE', 'ERR_PIPELINE']
 /** The errors of an accepted message whose worker has stayed down for this long. */
 const NO_WORKER = { codes: ['ERR_MAX_RETRIES', 'ERR_WORKER_LOST'], ms: 60_000 }
 /** The time in which a call continues or fails once the network works, and the one-way delays of its handshakes. */
