@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { Kind as Causality } from '../protocols/causality/constants.ts'
-import { ANNOUNCEMENT_KEY } from '../protocols/consensus/announcement.ts'
+import { ANNOUNCEMENT_KEY, SEEN_KEY } from '../protocols/consensus/announcement.ts'
 import { Kind as Consensus } from '../protocols/consensus/constants.ts'
 import { Content, ENTRY as DATAGRAM, Kind as Datagram } from '../protocols/datagram/constants.ts'
 import { NEED_KEY } from '../protocols/directory/constants.ts'
@@ -12,7 +12,7 @@ import { Kind as Framing } from '../protocols/framing/constants.ts'
 import { FRAME as Gossip, ENTRY_PREFIX as MAP_PREFIX } from '../protocols/gossip/constants.ts'
 import { FRAME as HyParView, OVERLAY_KEY } from '../protocols/hyparview/constants.ts'
 import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/constants.ts'
-import { KIND as OVERLAY } from '../protocols/overlay/constants.ts'
+import { FOUNDING_ENTRY, KIND as OVERLAY } from '../protocols/overlay/constants.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
 import { Kind as PointToPoint } from '../protocols/point-to-point/constants.ts'
 import { BACKLOGS_KEY, FRAME } from '../protocols/publish-subscribe/constants.ts'
@@ -101,8 +101,10 @@ describe('the documents', () => {
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,
       TAG_ENTRY,
+      FOUNDING_ENTRY,
       DATAGRAM,
       ANNOUNCEMENT_KEY,
+      SEEN_KEY,
       PUBLISHING_KEY,
       groupEntry('<name>'),
       WAITS_KEY
