@@ -69,6 +69,7 @@ export const gossipMaps: Scenario = {
       if (victims.includes(i)) sim.must((value ?? 0) >= own[i]!.saved, 'a flushed write survives a crash', details)
       else sim.must(value === own[i]!.last, "a key with a single writer has that writer's last value", details)
     }
+    if (chance.happens(0.3)) await missDeletion(sim, mesh, maps)
     await deploy(sim, mesh, maps, open)
     if (!durable) return
     const before = stateOf(maps[0]!)
@@ -86,6 +87,20 @@ export const gossipMaps: Scenario = {
 function isFinal(error: MeshError): false {
   if (error.code === 'ERR_NOT_JOINED' || error.code === 'ERR_TIMEOUT') return false
   throw error
+}
+
+/** Cuts the last node off until the rumour of a deletion has expired, so that only a comparison can bring it. */
+async function missDeletion(sim: SimulationRun, mesh: Mesh, maps: readonly GossipMap<number>[]): Promise<void> {
+  maps[0]!.set('missed', 0)
+  await agree(sim, mesh, maps)
+  const others = [...maps.keys()]
+  const absent = others.splice(-1)
+  mesh.partition(others, absent)
+  maps[0]!.delete('missed')
+  await mesh.advance(15_000)
+  mesh.heal()
+  await agree(sim, mesh, maps)
+  sim.must(!maps[0]!.has('missed'), 'a deleted key does not return', {})
 }
 
 /** Replaces every node but the seed in turn, right after it has written and deleted a key. */
