@@ -139,6 +139,8 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
 
   it('when a publisher has overwritten its log before the two nodes meet [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
+    // A node that is cut off accepts publications only for a subscriber that it knows.
+    readAll(await open(mesh, 1, {}, '*'))
     mesh.partition([0], [1])
     await mesh.advance(10_000)
     const seen = await read(mesh, 0, STREAM, LOG, QUEUE)

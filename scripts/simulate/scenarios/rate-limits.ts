@@ -124,7 +124,9 @@ async function deploy(sim: SimulationRun, mesh: Mesh, nodes: number): Promise<vo
     const next = chance.pick([...mesh.nodes.keys()].filter((i) => i > 0 && !running.includes(i))) ?? 0
     const starts = running.length === 1 || (next > 0 && chance.happens(0.5))
     if (starts && running.includes(next)) break
-    const stopping = starts ? undefined : running.splice(chance.below(running.length - Number(running.includes(0))), 1)[0]!
+    const stopping = starts
+      ? undefined
+      : running.splice(chance.below(running.length - Number(running.includes(0))), 1)[0]!
     const calls = running.map((i) => use(i, chance.pick(['ada', 'bob']), chance.below(12)))
     sim.note(mesh, stopping === undefined ? `node-${next} joins the daily limit` : `node-${stopping} restarts`)
     if (stopping === undefined) await join(next)
