@@ -222,7 +222,7 @@ export class PipelineDriver {
   #perform(effect: PipelineEffect): void {
     switch (effect.kind) {
       case 'call':
-        if (!this.#hold(effect)) void this.#call(effect)
+        this.#start(effect)
         break
       case 'cancel': {
         const call = this.#calls.get(effect.sequence)
@@ -263,12 +263,13 @@ export class PipelineDriver {
     }
   }
 
-  /** While the stage's pool is failing, pauses the item until the pool releases it. Its slot goes to other batches. */
-  #hold({ sequence, attempt, stage, charges }: PipelineEffect & { kind: 'call' }): boolean {
+  /** Makes the call. While the stage's pool is failing, pauses the item instead, and its slot goes to other batches. */
+  #start(effect: PipelineEffect & { kind: 'call' }): void {
+    const { sequence, attempt, stage, charges } = effect
+    // The item may have been withdrawn since the machine asked for this call.
     const item = this.#items.get(sequence)
-    if (item === undefined) return false
-    if (item.isReleased) return (item.isReleased = false)
     const cancellation = new Cancellation()
+    if (item === undefined || item.isReleased) return void this.#call(effect, item, cancellation)
     const probe = {
       runs: attempt - 1,
       isLast: charges?.isLast(stage.retries) ?? stage.retries === 0,
@@ -276,7 +277,7 @@ export class PipelineDriver {
       followers: () => this.#machine.queuedAt(sequence)
     }
     const held = this.#port.hold?.(this.id, stage, probe, cancellation)
-    if (held === undefined) return false
+    if (held === undefined) return void this.#call(effect, item, cancellation)
     this.#timers.set(sequence, { cancel: () => cancellation.abort(undefined) })
     this.#handle({ kind: 'held', sequence, attempt })
     const release = (): void => {
@@ -284,17 +285,19 @@ export class PipelineDriver {
       this.#endPause(sequence)
     }
     held.then(release, () => {})
-    return true
   }
 
-  async #call(effect: PipelineEffect & { kind: 'call' }): Promise<void> {
+  async #call(
+    effect: PipelineEffect & { kind: 'call' },
+    item: ItemContext | undefined,
+    cancellation: Cancellation
+  ): Promise<void> {
     const { sequence, attempt, stage, value, charges, established } = effect
-    const cancellation = new Cancellation()
+    if (item !== undefined) item.isReleased = false
     this.#calls.set(sequence, cancellation)
     this.#suspects.delete(sequence)
     const began = this.#clock.monotonic()
-    // The item may have been withdrawn since the machine asked for this call.
-    const { correlation = `${this.#run}/${sequence}`, trace } = this.#items.get(sequence) ?? {}
+    const { correlation = `${this.#run}/${sequence}`, trace } = item ?? {}
     let input: PipelineInput
     let member: Member | undefined
     let sentAt = began

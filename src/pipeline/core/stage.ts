@@ -121,7 +121,10 @@ function createCursor(): Cursor {
   return { next: undefined, started: 0 }
 }
 
-export function unlink({ batch, previous, next }: Item): void {
+export function unlink(item: Item): void {
+  const { batch, previous, next } = item
+  // A dead item in the old generation would keep all later ones alive until a full collection.
+  item.previous = item.next = undefined
   if (previous === undefined) batch.first = next
   else previous.next = next
   if (next === undefined) batch.last = previous
