@@ -94,6 +94,23 @@ describe('callers of one pipeline', () => {
       assert.deepEqual(details, isRead ? undefined : { deadLetters: 1 })
     })
 
+  it('use local agents on a node that has not joined, and wait for the join to reach another coordinator', async () => {
+    await open()
+    await mesh.nodes[3]!.stop()
+    mesh.partition([0, 1, 2], [3])
+    const node = await mesh.restart(3)
+    await node.agent('local', { handle: { work } })
+    const pipeline = await node.pipeline('own', { stages: [{ ...STAGE, agent: 'local' }] })
+    assert.deepEqual(await collect(pipeline.process([1, 2])), [1, 2])
+    assert.equal(await node.pipelines.get('own').send(3), 3)
+    const feed = node.pipelines.get('shared')
+    await assert.rejects(feed.send(4, { timeout: 2_000 }), { code: 'ERR_NOT_JOINED' })
+    const waiting = feed.send(5)
+    await mesh.advance(10_000)
+    mesh.heal()
+    assert.equal(await mesh.run(waiting, { limit: 120_000 }), 5)
+  })
+
   it('get the results of accepted items, and then an error, when the node stops under an endless source', async () => {
     const [node] = mesh.nodes
     await node!.agent('worker', { handle: { work } })
