@@ -55,8 +55,8 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a map is ready before it has fetched a replica',
     file: 'src/gossip/map-sync.ts',
-    find: "this.#hasReadyCopy || (sources.length === 0 && this.#announcement === 'acknowledged')",
-    replace: 'true'
+    find: 'const next = this.#sources.next(holders, isArriving ? source : undefined)',
+    replace: "const next = { kind: 'ready' }"
   },
   // A graceful stop loses nothing.
   {

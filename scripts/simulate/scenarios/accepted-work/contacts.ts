@@ -44,7 +44,11 @@ export class Contacts {
       }
     }
     for (const [process, circle] of circles) {
-      if (!this.#reached.has(process) && [...circle].some((member) => this.#mayFound(member, circle)))
+      // A peer that is leaving can still tell a process that it has joined.
+      const hasReached = (): boolean =>
+        [...circle].some((member) => this.#mayFound(member, circle)) ||
+        [...this.#reached.keys()].some(({ peer }) => lists.get(process)!.includes(peer))
+      if (!this.#reached.has(process) && hasReached())
         this.#reached.set(process, { at: now, circle: this.#merged(circle) })
       const contacts = this.#contacts.get(process) ?? new Map<Process, Contact>()
       this.#contacts.set(process, contacts)
@@ -94,12 +98,16 @@ export class Contacts {
 
   #mayFound(process: Process, circle: ReadonlySet<Process>): boolean {
     if (this.#reached.has(process)) return true
-    const former = this.#processes.findLast(
-      ({ storage, stoppedAt }) => storage === process.storage && stoppedAt <= process.startedAt
-    )
-    const isSeed = this.#plan.hosts[process.host]!.bootstrap.length === 0
-    if (circle.size > 1) return isSeed || former !== undefined || this.#plan.topology === 'mutual'
-    const remembered = former === undefined ? [] : [...(this.#contacts.get(former) ?? [])]
-    return isSeed && !remembered.some(([other, { since, until }]) => other.isActive && until - since > SPREAD_MS)
+    const { hosts, topology } = this.#plan
+    const former = this.#processes.findLast(({ host, stoppedAt }) => host === process.host && stoppedAt <= process.startedAt)
+    const isSeed = hosts[process.host]!.bootstrap.length === 0
+    if (circle.size > 1) return isSeed || (process.hasDisk && former !== undefined) || topology === 'mutual'
+    // A restarted seed finds the peers that it has stored, and is found by those that list it.
+    const willMeet = ([other, { since, until }]: [Process, Contact]): boolean =>
+      other.wasActive(process.startedAt, this.#now()) &&
+      until - since > SPREAD_MS &&
+      until > former!.stoppingAt - SPREAD_MS &&
+      (process.hasDisk || hosts[other.host]!.bootstrap.includes(process.host))
+    return isSeed && ![...(this.#contacts.get(former!) ?? [])].some(willMeet)
   }
 }

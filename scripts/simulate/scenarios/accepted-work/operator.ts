@@ -6,6 +6,8 @@ import type { Episode, Plan } from './plan.ts'
 import type { Process } from './process.ts'
 import type { Workload } from './workload.ts'
 
+const SCRIPT_SHARE = 0.12
+
 export class Operator {
   faults = 0
   readonly #chance: SeededRandom
@@ -59,22 +61,28 @@ export class Operator {
     }
   }
 
-  async #sleep({ host, ms, deploys }: Episode & { kind: 'sleep' }): Promise<void> {
-    const cluster = this.#cluster
-    const process = cluster.active.find((process) => process.host === host)!
-    this.faults++
-    await this.#workload.burst(process)
-    const wake = cluster.suspend(process, this.#chance.happens(0.5))
-    const waking = cluster.world.sleep(ms).then(() => {
+  async #sleep({ hosts, ms, deploys }: Episode & { kind: 'sleep' }): Promise<void> {
+    const sleepers = this.#cluster.active.filter(({ host }) => hosts.includes(host))
+    await Promise.all(sleepers.map((process) => this.#workload.burst(process)))
+    const wakings = sleepers.map(async (process) => {
+      this.faults++
+      const wake = this.#cluster.suspend(process, this.#chance.happens(0.5))
+      await this.#cluster.world.sleep(ms * this.#chance.between(0.9, 1))
       wake()
-      return this.#workload.burst(process)
+      await this.#workload.burst(process)
     })
-    await Promise.all([waking, deploys && this.#pause(100, Math.min(ms, 30_000)).then(() => this.#deploy())])
+    await Promise.all([...wakings, deploys && this.#pause(100, Math.min(ms, 30_000)).then(() => this.#deploy())])
   }
 
+  /** Some processes are short scripts, which make their calls and stop before the lasting process starts. */
   async #start(host: number): Promise<void> {
     this.faults++
-    this.#workload.launch(await this.#cluster.start(host))
+    const process = await this.#cluster.start(host)
+    this.#workload.launch(process)
+    if (!this.#chance.happens(SCRIPT_SHARE)) return
+    await this.#pause(10, 3_000)
+    await this.#stop(process)
+    await this.#start(host)
   }
 
   async #stop(process: Process): Promise<void> {

@@ -10,10 +10,10 @@ export interface HostPlan {
   readonly expect: number | undefined
 }
 
-/** `deploy` replaces processes one by one, and `cold-start` stops them all before it starts any. */
+/** `deploy` replaces processes one by one, and `cold-start` stops them all before it starts any. In a `sleep`, one host sleeps or all but one do. */
 export type Episode =
   | { readonly kind: 'deploy' | 'cold-start' }
-  | { readonly kind: 'sleep'; readonly host: number; readonly ms: number; readonly deploys: boolean }
+  | { readonly kind: 'sleep'; readonly hosts: readonly number[]; readonly ms: number; readonly deploys: boolean }
 
 export interface Plan {
   readonly topology: 'seed' | 'chain' | 'mutual'
@@ -39,7 +39,8 @@ export function drawPlan(chance: SeededRandom, needsVoters: boolean): Plan {
   const episodes = Array.from({ length: 1 + chance.below(2) }, (): Episode => {
     const kind = chance.pick(['deploy', 'deploy', 'cold-start', 'sleep', 'sleep'] as const)
     if (kind !== 'sleep') return { kind }
-    return { kind, host: chance.pick(indexes), ms: drawSleep(chance), deploys: chance.happens(0.6) }
+    const sleepers = chance.shuffled(indexes).slice(0, chance.happens(0.7) ? 1 : -1)
+    return { kind, hosts: sleepers, ms: drawSleep(chance), deploys: chance.happens(0.6) }
   })
   return { topology, hosts, episodes }
 }

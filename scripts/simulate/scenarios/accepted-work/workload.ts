@@ -1,6 +1,6 @@
 /** Makes the calls of a program while the operator works, and checks the outcome once the mesh is calm. */
 
-import type { Agent } from '../../../../src/index.ts'
+import type { Agent, MeshError } from '../../../../src/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { Violation } from '../../violation.ts'
 import type { Cluster } from './cluster.ts'
@@ -8,7 +8,7 @@ import type { Process } from './process.ts'
 import type { Pattern, Program } from './program.ts'
 
 const TICK_MS = 250
-/** Calls are frequent for this long after each start, stop or waking, and rare otherwise. */
+/** Calls are frequent for this long after each start, stop or waking, and then become rarer. */
 const BUSY_MS = 10_000
 /** How long all processes are in contact before the mesh counts as calm. */
 const CALM_MS = 6_000
@@ -23,7 +23,7 @@ export class Workload {
   readonly #clients = new Map<Process, Agent>()
   /** The processes that have finished their start-up. */
   readonly #launched = new Set<Process>()
-  #busyUntil = 0
+  #disturbedAt = 0
 
   constructor(sim: SimulationRun, cluster: Cluster, program: Program, patterns: readonly Pattern[]) {
     this.#sim = sim
@@ -39,13 +39,18 @@ export class Workload {
       this.#clients.set(process, agent)
       return this.burst(process)
     })
-    this.#background(Promise.all([client, ...launches]).then(() => this.#launched.add(process)))
+    const steps = [client, ...launches].map((step) =>
+      step.catch((error: MeshError) => {
+        if (!process.isStopping || error.code !== 'ERR_STOPPED') throw error
+      })
+    )
+    this.#background(Promise.all(steps).then(() => this.#launched.add(process)))
   }
 
   /** Makes a few calls at once, as happens just after a start or just before a stop. */
   async burst(process: Process): Promise<void> {
     const { chance } = this.#sim
-    this.#busyUntil = this.#cluster.now + BUSY_MS
+    this.#disturbedAt = this.#cluster.now
     for (const pattern of this.#patterns) if (chance.happens(0.5)) this.#act(pattern, process)
     if (chance.happens(0.5)) await this.#cluster.world.sleep(chance.magnitude(1, 500))
   }
@@ -62,7 +67,7 @@ export class Workload {
     while (!isOver) {
       await this.#tick()
       const { active, now } = cluster
-      if (active.length > 0 && chance.happens(now < this.#busyUntil ? 0.8 : 0.05))
+      if (active.length > 0 && chance.happens(0.8 * Math.min(1, BUSY_MS / (now - this.#disturbedAt))))
         this.#act(chance.pick(this.#patterns), chance.pick(active))
     }
     await this.#settle(() => this.#unrecovered())

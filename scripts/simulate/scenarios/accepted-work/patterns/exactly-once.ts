@@ -36,9 +36,7 @@ export class ExactlyOnce implements Pattern {
       await ctx.commit([{ type: 'put', key: 'total', value: total }])
       const [earlier, storage] = [this.#commits.get(id), this.#storageOf(process)]
       const details = { id, total, on: process.name, earlier: earlier?.name }
-      const isForgotten = earlier !== undefined && this.#storageOf(earlier) !== storage && !earlier.hasDisk
-      const isFirst = earlier === undefined || program.excuse('last-copy', isForgotten && earlier.isStopping)
-      program.must(isFirst, 'an exactly-once message commits once', details)
+      program.must(earlier === undefined || this.#mayRepeat(earlier, process), 'an exactly-once message commits once', details)
       program.must(!this.#totals.has(`${storage} ${total}`), 'no commit is lost', details)
       this.#totals.add(`${storage} ${total}`)
       this.#commits.set(id, process)
@@ -67,6 +65,16 @@ export class ExactlyOnce implements Pattern {
       const isUnseen = this.#isCoordinated && this.#ledgers.some((one) => !one.wasActive(one.startedAt, program.now))
       program.must(isUnseen, 'an exactly-once message that resolved has committed', { id })
     } else if (repeated === undefined && !this.#isCoordinated) this.#checkHalves(ledger, known)
+  }
+
+  /** State in memory belongs to one process, so its successor starts without the commit. */
+  #mayRepeat(earlier: Process, later: Process): boolean {
+    const program = this.#program
+    if (this.#storageOf(earlier) === this.#storageOf(later) || earlier.hasDisk) return false
+    return (
+      program.excuse('last-copy', earlier.isStopping || later.isStopping) ||
+      program.excuse('separate-meshes', earlier.host === later.host && !program.contacts.areTogether(earlier, later, SPREAD_MS))
+    )
   }
 
   #checkHalves(ledger: Process, known: readonly Process[]): void {

@@ -14,7 +14,7 @@ const CROWD = 10_001
 
 export class RateLimits implements Pattern {
   readonly #program: Program
-  /** The processes whose limit has been ready. */
+  /** The processes whose limit has been ready or has granted tokens. */
   readonly #members: Process[] = []
   readonly #granted = new Map<string, number>()
   /** How often the quota has had to start afresh. */
@@ -25,9 +25,13 @@ export class RateLimits implements Pattern {
   }
 
   async launch(process: Process): Promise<void> {
+    const create = () => process.node.rateLimits.create('daily', { ...QUOTA, distributed: true })
+    await process.persist(() => create().ready.then(() => this.#addMember(process)))
+  }
+
+  #addMember(process: Process): void {
+    if (this.#members.includes(process)) return
     const { contacts } = this.#program
-    await process.persist(() => process.node.rateLimits.create('daily', { ...QUOTA, distributed: true }).ready)
-    if (process.isStopping) return
     // The disk of the last member to stop has all the buckets.
     const isStored = this.#members.every(
       (other) =>
@@ -81,6 +85,7 @@ export class RateLimits implements Pattern {
     await program.call(process, `acquire ${most} for ${key}`, program.nextId(), async () => {
       while (granted < most && (await process.node.rateLimits.acquire('daily', 1, { key })).granted) granted++
     })
+    if (granted > 0) this.#addMember(process)
     program.note(`${key} got ${granted} on ${process.name}`)
     return granted
   }
