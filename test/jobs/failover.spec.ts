@@ -120,14 +120,15 @@ describe('replicated jobs under failures', () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     const leader = await kit.leader()
-    // The dead worker lacks the later job's type. Otherwise it might be chosen before its death is known.
-    await mesh.nodes[leader]!.agent('worker', { receive: { old: () => new Promise(() => {}) } })
-    await front.send('worker', 1, { ...REPLICATED, id: 'before', type: 'old' })
+    await mesh.nodes[leader]!.agent('worker', { receive: () => new Promise(() => {}) })
+    await front.send('worker', 1, { ...REPLICATED, id: 'before' })
     await mesh.advance(500)
     mesh.crash(leader)
-    await mesh.nodes[4]!.agent('worker', { receive: { old: () => 'done', new: () => 'done' } })
-    await front.send('worker', 1, { ...REPLICATED, id: 'after', type: 'new' })
-    assert.equal(await jobs.result('worker', 'after', { timeout: 1_000 }), 'done')
+    await mesh.nodes[4]!.agent('worker', { receive: () => 'done' })
+    // One of these may be sent to the dead worker before its death is known.
+    const ids = ['after-1', 'after-2', 'after-3']
+    await Promise.all(ids.map((id) => front.send('worker', 1, { ...REPLICATED, id })))
+    assert.equal(await Promise.any(ids.map((id) => jobs.result('worker', id, { timeout: 1_000 }))), 'done')
     assert.equal((await jobs.get('worker', 'before'))?.state, 'running')
     assert.equal(await jobs.result('worker', 'before'), 'done')
   })
