@@ -46,7 +46,7 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
   }
   let tickets = 0
   return {
-    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, stage }) => {
+    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, limitsJoin, stage }) => {
       const { pipeline = '', correlation } = routing
       return caller.request(templatesOf(pipeline).for(agent, { type }), data, {
         overrides: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
@@ -54,6 +54,7 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
         timeout,
         signal,
         idempotent: false,
+        limitsJoin,
         stage
       })
     },

@@ -13,8 +13,8 @@ import { closingOnError, type ItemOptions } from './submission.ts'
 export interface PipelineFeed {
   readonly id: string
   /**
-   * Like `pipeline.send`. Also rejects with `ERR_NO_RESPONDERS` if no node coordinates the id, and with `ERR_PIPELINE`
-   * if the coordinator is lost. `details.unfinished` then contains the item.
+   * Like `pipeline.send`. Also rejects with `ERR_NO_RESPONDERS` if no node coordinates the id, with `ERR_NOT_JOINED`,
+   * and with `ERR_PIPELINE` if the coordinator is lost. `details.unfinished` then contains the item.
    */
   send(item: unknown, options?: ItemOptions): Promise<Payload>
   stats(options?: WaitOptions): Promise<PipelineStats>
@@ -44,6 +44,7 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
   async function submit(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const { timeout = Number.POSITIVE_INFINITY, signal } = options
     const request = call(PIPELINE_TYPE.process, { ...options, timeout })
+    request.limitsJoin = options.timeout === undefined
     const cancellation = new Cancellation()
     const abort = (): void => abortSoon(() => cancellation.abort(signal?.reason))
     signal?.addEventListener('abort', abort, { once: true })

@@ -22,6 +22,8 @@ export interface StageCall {
   signal?: Cancellable | undefined
   /** In ms. */
   timeout?: number | undefined
+  /** Fails with `ERR_NOT_JOINED` after the default wait, whatever the timeout. */
+  limitsJoin?: boolean | undefined
   stage?: StageCallOptions | undefined
 }
 

@@ -39,6 +39,8 @@ export interface CallOptions {
   idempotent: boolean
   /** The node's own call, which `explain` and the metrics leave out. */
   internal?: boolean
+  /** The timeout does not apply to the wait for the join, which has its default limit. */
+  limitsJoin?: boolean | undefined
   stage?: StageCallOptions | undefined
 }
 

@@ -138,7 +138,7 @@ export class RequestRouter {
   async #awaitJoin(request: OutgoingRequest): Promise<void> {
     const { resolver, clock } = this.#components
     const { options, deadline } = request
-    const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
+    const timeout = deadline === undefined || options.limitsJoin ? undefined : Math.max(0, deadline - clock.monotonic())
     await resolver.membership.whenJoined({ timeout, signal: options.signal })
     if (options.timeout === undefined && request.timeout !== undefined)
       request.deadline = clock.monotonic() + request.timeout
