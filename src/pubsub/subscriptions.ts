@@ -22,7 +22,7 @@ export interface SubscriptionsComponents
   /** The way that opens each kind of subscription. */
   readonly ways: Readonly<Record<SubscriptionKind, Required<Pick<Way, 'subscribe'>>>>
   /** Every subscription also reads the consensus groups, whatever its kind. */
-  readonly groups: Pick<ReplicatedWay, 'join' | 'leave' | 'forget' | 'keepLetter'>
+  readonly groups: Pick<ReplicatedWay, 'join' | 'ordered' | 'leave' | 'forget' | 'keepLetter'>
   /** Whether the queue group has a known member on another node. */
   hasRemoteMember(queue: string): boolean
   /** Called after a subscription was opened. */
@@ -78,7 +78,8 @@ export class Subscriptions {
     announced.catch((error) => failed?.(error))
     // The voters serve a replicated subscription, so their answer is enough.
     const needsJoin = !this.#c.membership.isJoined && options.durable !== 'replicated'
-    subscription.ready = needsJoin ? handled(this.#joined(subscription, announced)) : announced
+    const known = needsJoin ? this.#joined(subscription, announced) : announced
+    subscription.ready = handled(known.then(() => groups.ordered?.started(subscription)))
     opened()
     return subscription
   }

@@ -25,8 +25,6 @@ export type OrderedEvent =
       owner: string
       pattern: string
     }
-  /** No replica was reachable when the subscription started. It misses what the group orders until one is reached. */
-  | { kind: 'sequence-unread'; group: string; owner: string; pattern: string }
   /**
    * The group's log was replaced by an older copy while a durable subscription was closed. It is read from the start.
    */

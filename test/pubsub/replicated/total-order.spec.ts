@@ -214,29 +214,37 @@ describe('total order of publications', () => {
     assert.equal(told.length, 1)
   })
 
-  it('warns a subscription that starts without a reachable replica', async () => {
+  it('rejects `ready` without a reachable replica, and keeps the subscription open', async () => {
     await start({ nodes: 4, seed: 47 })
     const agent = await mesh.nodes[3]!.agent('agent')
-    const told: NodeEvent[] = []
-    const listen = async (): Promise<void> => {
-      for await (const event of mesh.nodes[3]!.events()) if (event.kind === 'sequence-unread') told.push(event)
-    }
-    void listen()
     mesh.partition([3], [0, 1, 2])
     const subscriptions = [agent.subscribe('news.*'), agent.subscribe('news.a', { delivery: 'at-least-once' })]
     const all = subscriptions.map(read)
-    await mesh.run(Promise.all(subscriptions.map(({ ready }) => ready)))
-    const { at } = told[0]!
-    assert.deepEqual(
-      told,
-      ['news.*', 'news.a'].map((pattern) => ({ kind: 'sequence-unread', group: 'config', owner: 'agent', pattern, at }))
-    )
+    const unread = { code: 'ERR_NO_QUORUM', details: { group: 'config' } }
+    await mesh.run(Promise.all(subscriptions.map(({ ready }) => assert.rejects(ready, unread))))
     mesh.heal()
     await mesh.advance(5_000)
     const publisher = await mesh.nodes[0]!.agent('publisher')
     await mesh.run(publisher.publish('news.a', 'after', { ordering: 'total', group: groups[0] }))
     await mesh.advance(2_000)
     for (const { got } of all) assert.deepEqual(got.get('news.a'), ['1 after'])
+  })
+
+  it('is ready only once a late replica has answered', async () => {
+    await start({ nodes: 4, seed: 47 })
+    const agent = await mesh.nodes[3]!.agent('agent')
+    const publisher = await mesh.nodes[0]!.agent('publisher')
+    mesh.partition([3], [0, 1, 2])
+    const subscriptions = [agent.subscribe('news'), agent.subscribe('news', { delivery: 'at-least-once' })]
+    const all = subscriptions.map(read)
+    const published = Promise.all(subscriptions.map(({ ready }) => ready)).then(() =>
+      publisher.publish('news', 'first', { ordering: 'total', group: groups[0] })
+    )
+    await mesh.advance(2_500)
+    mesh.heal()
+    await mesh.run(published)
+    await mesh.advance(2_000)
+    for (const { got } of all) assert.deepEqual(got.get('news'), ['1 first'])
   })
 
   it('deduplicates by ID', async () => {

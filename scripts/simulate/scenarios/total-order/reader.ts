@@ -6,8 +6,6 @@ import type { Ledger } from './ledger.ts'
 export class Reader {
   readonly name: string
   readonly lives: () => boolean
-  /** Whether the reader was notified that it misses messages. */
-  readonly #deaf: () => boolean
   #ready = false
   readonly #sim: SimulationRun
   readonly #ledger: Ledger
@@ -15,18 +13,11 @@ export class Reader {
   readonly #first = new Map<string, number>()
   readonly #last = new Map<string, number>()
 
-  constructor(
-    sim: SimulationRun,
-    ledger: Ledger,
-    name: string,
-    subscription: Subscription,
-    { lives, deaf }: { lives: () => boolean; deaf: () => boolean }
-  ) {
+  constructor(sim: SimulationRun, ledger: Ledger, name: string, subscription: Subscription, lives: () => boolean) {
     this.#sim = sim
     this.#ledger = ledger
     this.name = name
     this.lives = lives
-    this.#deaf = deaf
     subscription.ready.then(
       () => {
         this.#ready = true
@@ -38,7 +29,7 @@ export class Reader {
 
   /** Once true, no later publication is missed. */
   get ready(): boolean {
-    return this.#ready && !this.#deaf()
+    return this.#ready
   }
 
   last(topic: string): number {

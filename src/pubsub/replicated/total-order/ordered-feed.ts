@@ -32,6 +32,8 @@ export interface OrderedFeedComponents {
   readonly cursors: OrderedCursors | undefined
   /** Time between cursor writes, in ms. */
   readonly linger: number
+  /** Called if the start position is not known in time. `started` resolves once it is known and stored. */
+  late(group: string, started: () => Promise<void>): void
   emit(event: OrderedEvent): void
 }
 
@@ -63,7 +65,7 @@ export class OrderedFeed implements Settling {
   }
 
   /**
-   * Starts reading a group. Resolves once the start position is known and stored, or after a `sequence-unread` event.
+   * Starts reading a group. Resolves once the start position is known and stored, or after calling `late`.
    * If `awaited` is false, publications ordered during startup are read too. Rejects with `ERR_STORAGE`.
    */
   async read(group: string, awaited = true): Promise<void> {
@@ -107,8 +109,8 @@ export class OrderedFeed implements Settling {
       }
     })
     this.#readers.set(group, reader)
-    const { owner, pattern } = subscription
-    await waitReady(reader.ready, clock, () => this.#c.emit({ kind: 'sequence-unread', group, owner, pattern }))
+    const started = (): Promise<void> => reader.ready.then(() => this.#cursorWriter?.flush())
+    await waitReady(reader.ready, clock, () => this.#c.late(group, started))
     await this.#cursorWriter?.flush()
   }
 

@@ -71,6 +71,11 @@ export class OrderedPublications {
     await Promise.all([atMost(reading, this.#components.clock, MAX_ANNOUNCE_DELAY_MS).then(announce), reading])
   }
 
+  /** See `OrderedSubscriptions.started`. */
+  started(subscription: OpenSubscription): Promise<void> {
+    return this.#subscriptions.started(subscription)
+  }
+
   leave(subscription: OpenSubscription): Promise<void> {
     return this.#subscriptions.leave(subscription)
   }

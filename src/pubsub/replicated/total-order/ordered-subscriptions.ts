@@ -1,6 +1,8 @@
 /** Connects local subscriptions to readers of the consensus groups' logs. */
 
+import { MeshError } from '../../../../protocols/errors.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
+import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { type Sequenced, SequenceReader } from '../../../consensus/total-order/sequence-reader.ts'
 import { topicOf } from '../../../consensus/total-order/sequences.ts'
@@ -15,6 +17,9 @@ import type { LocalSubscription } from '../../subscription/subscription.ts'
 import { OrderedCursors } from '../cursors.ts'
 import { waitReady } from '../wait-ready.ts'
 import { OrderedFeed } from './ordered-feed.ts'
+
+/** How much longer `ready` waits for a late group. */
+const LATE_TIMEOUT_MS = 3_000
 
 export interface OrderedSubscriptionsComponents {
   readonly clock: Clock
@@ -37,7 +42,8 @@ export class OrderedSubscriptions {
   readonly #c: OrderedSubscriptionsComponents
   readonly #shared = new Map<string, SequenceReader>()
   readonly #feeds = new Map<OpenSubscription, OrderedFeed>()
-  readonly #all = new Set<OpenSubscription>()
+  /** Every subscription, with the groups whose start position was late. */
+  readonly #all = new Map<OpenSubscription, Map<string, () => Promise<void>>>()
   #stopped = false
 
   constructor(parts: OrderedSubscriptionsComponents) {
@@ -46,7 +52,7 @@ export class OrderedSubscriptions {
   }
 
   /**
-   * Resolves once each group is being read or was reported as `sequence-unread`. Returns undefined if no group is open.
+   * Resolves once each group is being read or is late. Returns undefined if no group is open.
    * Rejects with `ERR_STORAGE`.
    */
   join(
@@ -55,21 +61,35 @@ export class OrderedSubscriptions {
     storage: CursorStorage | undefined
   ): Promise<unknown> | undefined {
     const { clock, ordering, linger, emit } = this.#c
-    this.#all.add(subscription)
+    const lateGroups = new Map<string, () => Promise<void>>()
+    const late = (group: string, started: () => Promise<void>): void => void lateGroups.set(group, started)
+    this.#all.set(subscription, lateGroups)
     if (subscription.paced) {
       const cursors = storage && new OrderedCursors(storage, subscription.owner, name!)
-      const parts = { clock, ordering, subscription, cursors, linger, emit }
+      const parts = { clock, ordering, subscription, cursors, linger, late, emit }
       this.#feeds.set(subscription, new OrderedFeed({ ...parts, from: from === 'start' ? from : 'now' }))
     }
-    const { paced, owner, pattern } = subscription
     // The shared reader is always needed, because it sends the acknowledgements for all subscriptions.
     const reading = [...ordering.groups.names].flatMap((group) => [
       waitReady(this.#share(group).ready, clock, () => {
-        if (!paced) emit({ kind: 'sequence-unread', group, owner, pattern })
+        if (!subscription.paced) late(group, () => this.#shared.get(group)?.ready ?? Promise.resolve())
       }),
       this.#feeds.get(subscription)?.read(group)
     ])
     return reading.length === 0 ? undefined : Promise.all(reading)
+  }
+
+  /** Follows `join`, and waits for the late groups. The subscription stays open after `ERR_NO_QUORUM`. */
+  async started(subscription: OpenSubscription): Promise<void> {
+    const { pattern, signal } = subscription
+    const waits = Array.from(this.#all.get(subscription) ?? [], ([group, started]) => {
+      const message =
+        `The subscription to "${pattern}" would miss publications in total order, because no replica of the group "${group}" has answered. ` +
+        'Start or connect one of its voters.'
+      const unread = (): MeshError => new MeshError('ERR_NO_QUORUM', message, { details: { group } })
+      return withDeadline(started(), this.#c.clock, { timeout: LATE_TIMEOUT_MS, signal }, unread)
+    })
+    await Promise.all(waits)
   }
 
   /** Resolves once durable cursors are on disk. Rejects with `ERR_STORAGE`. */
