@@ -31,7 +31,6 @@ interface Components
 /** Creates the membership service and registers its protocol. It stays idle until `start`. */
 export function createMembership(config: Config, { host, links, clock, rng, emit }: Components): MembershipDriver {
   const { name, region, zone, bootstrap, bootstrapFile: file, limits } = config
-  const isDisklessSeed = config.dataDir === undefined && bootstrap.length === 0 && file === undefined
   return new MembershipDriver({
     host,
     links,
@@ -43,7 +42,7 @@ export function createMembership(config: Config, { host, links, clock, rng, emit
     options: {
       bootstrap: file === undefined ? bootstrap : async () => [...bootstrap, ...(await bootstrapFile(file)())],
       hasDiscovery: (config.libp2p?.peerDiscovery?.length ?? 0) > 0,
-      mayHaveForgotten: isDisklessSeed && config.listen.some((address) => FIXED_PORT.test(address)),
+      mayHaveForgotten: config.dataDir === undefined && config.listen.some((address) => FIXED_PORT.test(address)),
       failureTimeout: limits.failureTimeout,
       maxMembers: limits.members,
       fullMeshLimit: config.overlay === 'auto' ? limits.fullMesh : limits.members

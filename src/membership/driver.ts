@@ -4,7 +4,7 @@ import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Bound } from '../base/core/round-trip.ts'
 import { type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
-import { DIAL_TIMED_OUT, DIALLED_SELF, incompatibilityOf } from '../network/errors.ts'
+import { DIAL_TIMED_OUT, DIALLED_SELF, incompatibilityOf, isRefusal } from '../network/errors.ts'
 import { type BootstrapSource, isOwnName } from './bootstrap.ts'
 import type { AnnouncementTracker } from './core/announcement-tracker.ts'
 import { peerOf } from './core/dial-scheduler.ts'
@@ -444,13 +444,15 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     const abort = new AbortController()
     const timer = clock.after(2 * this.#options.failureTimeout, () => abort.abort())
     const options = { signal: abort.signal, detour: this.#needsDetour(target) }
+    let wasRefused = false
     const reached = await host.dial(this.#withAlternatives(target), options).catch((cause: unknown) => {
+      wasRefused = isRefusal(cause)
       this.#dialFailed(target, abort.signal.aborted ? DIAL_TIMED_OUT : reasonOf(cause), cause)
       return undefined
     })
     if (reached !== undefined) this.#diagnostics.record(target, { reached })
     timer.cancel()
-    this.#handle({ kind: 'dialled', target, reached })
+    this.#handle({ kind: 'dialled', target, reached, wasRefused })
     if (reached !== undefined && host.isConnected(reached)) this.connected(reached)
   }
 

@@ -19,6 +19,15 @@ export function incompatibilityOf(error: unknown): MeshError | undefined {
   return error instanceof Error ? incompatibilityOf(error.cause) : undefined
 }
 
+/** Whether a dial failed because nothing listens at any of the addresses that this node has a transport for. */
+export function isRefusal(error: unknown): boolean {
+  if (error instanceof AggregateError) {
+    const tried = error.errors.filter((each) => !/NoValidAddresses/.test(String(each)))
+    return tried.length > 0 && tried.every(isRefusal)
+  }
+  return error instanceof Error && ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED' || isRefusal(error.cause))
+}
+
 /** A dial error whose message is already an explanation. It has no code, so it never proves that a peer is gone. */
 export class DialFailure extends Error {}
 

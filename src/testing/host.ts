@@ -35,6 +35,7 @@ export interface HostEnvironment {
 const FAILURE_TIMEOUT_MS = 5_000
 /** The time between the attempts of `reconnect`. */
 const REDIAL_MS = 1_000
+const REFUSED = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' })
 
 type HostState = 'stopped' | 'online' | 'crashed' | 'silent'
 
@@ -296,7 +297,7 @@ export class SimulatedHost implements Host, Endpoint {
     const outcome = await abortable(dialling, signal).finally(() => {
       if (this.#dialling.get(flight) === dialling) this.#dialling.delete(flight)
     })
-    if (outcome === 'refused') throw unreachable(peer, 'connection refused')
+    if (outcome === 'refused') throw unreachable(peer, 'connection refused', { cause: REFUSED })
     return outcome
   }
 
@@ -364,8 +365,8 @@ export class SimulatedHost implements Host, Endpoint {
   }
 }
 
-function unreachable(target: string, reason: string): MeshError {
-  return new MeshError('ERR_PEER_UNREACHABLE', `cannot reach ${target}: ${reason}`)
+function unreachable(target: string, reason: string, options?: ErrorOptions): MeshError {
+  return new MeshError('ERR_PEER_UNREACHABLE', `cannot reach ${target}: ${reason}`, options)
 }
 
 function keyedHash(secret: Uint8Array, bytes: Uint8Array): Uint8Array {

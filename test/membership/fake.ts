@@ -135,7 +135,8 @@ export class FakeHost implements Host, Links {
     const peer = target.slice(target.lastIndexOf('/') + 1)
     const other = this.network.hosts.get(peer)
     await Promise.resolve()
-    if (!other?.listening) throw new MeshError('ERR_PEER_UNREACHABLE', target)
+    const cause = Object.assign(new Error('refused'), { code: 'ECONNREFUSED' })
+    if (!other?.listening) throw new MeshError('ERR_PEER_UNREACHABLE', target, { cause })
     if (!this.peers.has(peer)) {
       this.peers.add(peer)
       other.peers.add(this.peer)

@@ -154,6 +154,40 @@ describe('joining the mesh', () => {
     }
   })
 
+  it('lasts on a lone node only while every bootstrap address refuses', async () => {
+    for (let seed = 0; seed < 5; seed++) {
+      const nodes = new Nodes(seed)
+      const others = ['a', 'b', 'c', 'd', 'e'].slice(0, 1 + seed)
+      for (const name of others) await nodes.start(name, ['a'])
+      const laptop = await nodes.start('laptop', [...others, 'laptop'])
+      await nodes.advance(5_000)
+      for (const name of others) await nodes.stop(name, 'leave')
+      for (let ms = 0; ms < 150_000; ms += 250) {
+        assert.equal(laptop.isJoined, true, `seed ${seed} after ${ms} ms`)
+        await nodes.advance(250)
+      }
+      const host = nodes.network.hosts.get('laptop')!
+      const dial = host.dial.bind(host)
+      host.dial = (target) => (target.endsWith('/a') ? Promise.reject(new Error('no route')) : dial(target))
+      await nodes.advance(5_250)
+      assert.equal(laptop.isJoined, false, `seed ${seed}`)
+      host.dial = dial
+      const joined = laptop.whenJoined()
+      await nodes.advance(5_000)
+      await joined
+    }
+  })
+
+  it('waits for former peers on a seed without a disk, whether or not it lists itself, but not to found a mesh', async () => {
+    const nodes = new Nodes()
+    const lists = { a: [], b: ['b'], c: ['c', 'd'], d: ['c', 'd'] }
+    for (const [name, list] of Object.entries(lists)) await nodes.start(name, list, { mayHaveForgotten: true })
+    await nodes.advance(3_500)
+    assert.deepEqual(nodes.joined, ['c', 'd'])
+    await nodes.advance(1_000)
+    assert.deepEqual(nodes.joined, ['a', 'b', 'c', 'd'])
+  })
+
   it('resumes after an outage only with the entries of the members that were thought dead', async () => {
     for (let seed = 0; seed < 10; seed++) {
       const nodes = new Nodes(seed)

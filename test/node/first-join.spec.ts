@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { setTimeout } from 'node:timers/promises'
 import { createNode, type Node, type Subscription } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { freePort } from '../kit/free-port.ts'
@@ -130,24 +131,20 @@ describe('calls before the first join', () => {
     await Promise.all([first, second].map((node) => node.ready({ timeout: 20_000 })))
   })
 
-  it('reach the former peers of a restarted seed that has no disk', async () => {
-    const options = { listen: [`127.0.0.1:${await freePort()}`], logger: false } as const
-    const former = await createNode(options)
-    await using peer = await createNode({ bootstrap: options.listen, logger: false })
-    await peer.ready()
-    const subscription = (await peer.agent('audit')).subscribe('orders')
-    await subscription.ready
-    await former.stop()
-    await using seed = await createNode(options)
-    const published = await (await seed.agent('shop')).publish('orders', 1, AT_LEAST_ONCE)
-    assert.equal(published.subscribers, 1)
-  })
-
-  it('are not held on a node that is its own bootstrap peer', async () => {
-    const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
-    await using node = await createNode({ listen: [address], bootstrap: [address], logger: false })
-    await (await node.agent('shop')).publish('orders', 1, { timeout: 0 })
-  })
+  for (const listsItself of [false, true])
+    it(`reach the former peers of a restarted seed that has no disk${listsItself ? ' and lists itself' : ''}`, async () => {
+      const listen = [`127.0.0.1:${await freePort()}`]
+      const options = { listen, bootstrap: listsItself ? listen : [], logger: false } as const
+      const former = await createNode(options)
+      await using peer = await createNode({ bootstrap: options.listen, logger: false })
+      await peer.ready()
+      const subscription = (await peer.agent('audit')).subscribe('orders')
+      await subscription.ready
+      await former.stop()
+      await using seed = await createNode(options)
+      const published = await (await seed.agent('shop')).publish('orders', 1, AT_LEAST_ONCE)
+      assert.equal(published.subscribers, 1)
+    })
 })
 
 /** Node 1 restarts while node 0 does not answer. */
@@ -279,5 +276,47 @@ describe('a node that has not joined', () => {
     mesh.partition([0], [1])
     await mesh.advance(600_000)
     await assert.rejects(mesh.run(agent.publish('orders', 3, AT_LEAST_ONCE)), NOT_JOINED)
+  })
+})
+
+describe('a node whose last peer has left', () => {
+  it('is unjoined at once if its bootstrap peer is out of reach', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    mesh.partition([0], [1, 2])
+    await mesh.advance(120_000)
+    await mesh.nodes[2]!.stop()
+    const agent = await mesh.nodes[1]!.agent('shop')
+    await assert.rejects(agent.publish('orders', 1, AT_LEAST_ONCE), NOT_JOINED)
+    await assert.rejects(mesh.nodes[1]!.gossip.map('flags').ready, NOT_JOINED)
+  })
+
+  for (const how of ['offline', 'asleep'])
+    it(`grants no second quota after it was ${how} while its peers returned`, async () => {
+      await using mesh = await createMesh({ nodes: 3, disks: true })
+      for (const node of mesh.nodes) await node.rateLimits.create('model', SHARED).ready
+      for (const i of [1, 0]) await mesh.nodes[i]!.stop()
+      await mesh.advance(500)
+      mesh.partition([0, 1], [2])
+      if (how === 'asleep') mesh.pause(2)
+      for (const i of [0, 1]) await mesh.restart(i)
+      await mesh.nodes[0]!.rateLimits.create('model', SHARED).ready
+      await mesh.advance(5_500)
+      if (how === 'asleep') mesh.resume(2)
+      await mesh.advance(300)
+      await assert.rejects(mesh.nodes[2]!.rateLimits.acquire('model', 10), NOT_JOINED)
+    })
+
+  it('finishes alone on real sockets while its seed stays stopped', async function () {
+    this.timeout(30_000)
+    const seed = await createNode({ logger: false })
+    const node = await createNode({ bootstrap: seed.multiaddrs, logger: false })
+    await node.ready()
+    await seed.stop()
+    // The leave notice alone no longer counts after this time.
+    await setTimeout(5_500)
+    const published = await (await node.agent('shop')).publish('orders', 1, AT_LEAST_ONCE)
+    assert.equal(published.subscribers, 0)
+    await node.gossip.spread('news', 1)
+    await node.stop()
   })
 })

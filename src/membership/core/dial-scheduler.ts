@@ -4,6 +4,7 @@ import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.
 import { backoff } from '../../base/core/retry.ts'
 import { PartitionProbes } from './failures/partition-probes.ts'
 import { isOwnAddress } from './join/bootstrap-list.ts'
+import type { JoinState } from './join/join-state.ts'
 import { watch } from './liveness.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
@@ -34,6 +35,8 @@ const SURGE_CONTACTS = 3
  */
 const REJOIN = { ms: 90_000, peers: 3, doublings: 3 }
 
+type JoinStatus = Readonly<Pick<JoinState, 'isJoined' | 'needsRefusals'>>
+
 /** Backoff state of one target. It uses steady time, so that a local stall does not make all targets due at once. */
 interface Attempt {
   at: number
@@ -49,7 +52,7 @@ interface Attempt {
  */
 export class DialScheduler {
   readonly #view: MembershipView
-  readonly #join: { readonly isJoined: boolean }
+  readonly #join: JoinStatus
   readonly #attempts = new Map<string, Attempt>()
   /** The PeerId found at each bootstrap address. */
   readonly #reached = new BoundedMap<string, string>(MAX_REMEMBERED)
@@ -74,7 +77,7 @@ export class DialScheduler {
   /** Set during the first part of an isolation. `until` is in steady ms. */
   #rejoin: { readonly until: number; hasBegun: boolean } | undefined
 
-  constructor(view: MembershipView, join: { readonly isJoined: boolean }) {
+  constructor(view: MembershipView, join: JoinStatus) {
     this.#join = join
     this.#view = view
     this.#partitionProbes = new PartitionProbes(view)
@@ -93,6 +96,7 @@ export class DialScheduler {
     this.#dials = lag > BUSY_LAG_MS ? 1 : view.options.maxDials
     // A call must not fail for a backoff that is longer than its wait.
     if (awaited && !this.#join.isJoined) this.#bootstrapSoon()
+    if (this.#join.needsRefusals) this.#bootstrapSoon(2 ** REJOIN.doublings)
     if (view.steady >= this.#bootstrapAt) {
       this.#bootstrapAt = view.steady + this.#bootstrapWait()
       view.sink.push({ kind: 'read-bootstrap' })
@@ -129,11 +133,12 @@ export class DialScheduler {
     const { maxDials } = view.options
     // Silent addresses must not keep an isolated node from the others, so each attempt allows more dials.
     const extra = this.#isSeeking && this.#dials > 1 ? Math.min(2 * this.#inFlight, MAX_BOOTSTRAP) : 0
+    const limit = this.#join.needsRefusals ? Infinity : maxDials + extra + this.#partitionProbes.inFlight.size
     const begun = new Set<string>()
     for (let i = 0; i < count && open.length > 0; i++) {
       const [address] = open.splice(Math.floor(view.random() * open.length), 1)
       const attempt = this.#attempt(address!, 0)
-      this.#dial(address!, attempt, maxDials + extra + this.#partitionProbes.inFlight.size)
+      this.#dial(address!, attempt, limit)
       if (attempt.inFlight) begun.add(address!)
     }
     this.#first ??= begun
@@ -190,9 +195,10 @@ export class DialScheduler {
     return !this.#addresses.some((address) => contacts.has(this.#peerAt(address) ?? ''))
   }
 
-  #bootstrapSoon(): void {
+  /** `delay` is in multiples of `dialBackoff`. */
+  #bootstrapSoon(delay = 2): void {
     const { steady, options } = this.#view
-    this.#bootstrapAt = Math.min(this.#bootstrapAt, steady + 2 * options.dialBackoff)
+    this.#bootstrapAt = Math.min(this.#bootstrapAt, steady + delay * options.dialBackoff)
   }
 
   networkChanged(): void {

@@ -45,8 +45,8 @@ export type MembershipInput =
   | { kind: 'bootstrap'; addresses: readonly string[]; sources?: ReadonlyMap<string, string> }
   /** A lookup or a dial has shown that a bootstrap address leads to this node. */
   | { kind: 'own-address'; target: string }
-  /** A dial has ended. `reached` is undefined if it failed. */
-  | { kind: 'dialled'; target: string; reached: string | undefined }
+  /** A dial has ended. `reached` is undefined if it failed. `wasRefused` means that nothing listens there. */
+  | { kind: 'dialled'; target: string; reached: string | undefined; wasRefused?: boolean }
 
 export type MembershipEffect =
   /** Lists all recipients, so that the message is encoded once. */

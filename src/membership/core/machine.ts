@@ -74,7 +74,10 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     view.now = now
     view.steady = Math.max(view.steady, now - this.#lag - this.#overdue(now))
     view.sink = sink
-    if (view.ready && gap > view.options.failureTimeout) this.#catchUp.begin(gap)
+    if (view.ready && gap > view.options.failureTimeout) {
+      this.#catchUp.begin(gap)
+      this.#join.woke()
+    }
     switch (input.kind) {
       case 'plan':
         this.#join.plan(input.plan)
@@ -131,6 +134,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         break
       case 'dialled':
         if (input.reached !== undefined) this.#join.leadsTo(input.target, input.reached)
+        this.#join.dialled(input.target, input.wasRefused === true)
         this.#dialer.dialled(input.target, input.reached)
         break
     }

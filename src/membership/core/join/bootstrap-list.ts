@@ -20,6 +20,8 @@ export class BootstrapList {
   readonly #dialled = new BoundedMap<string, string>(MAX_LEADS)
   /** By the hash of the address. */
   readonly #reported = new BoundedMap<number, string>(MAX_LEADS)
+  /** When each target refused its latest dial, in monotonic ms. The addresses of one peer are dialled together. */
+  readonly #refusedAt = new BoundedMap<string, number>(MAX_LEADS)
 
   constructor(view: MembershipView) {
     this.#view = view
@@ -33,6 +35,16 @@ export class BootstrapList {
 
   leadsTo(target: string, peer: string): void {
     if (target.startsWith('/')) this.#dialled.touch(target, peer)
+  }
+
+  dialled(target: string, wasRefused: boolean): void {
+    if (!target.startsWith('/')) return
+    if (wasRefused) this.#refusedAt.touch(peerIn(target) ?? target, this.#view.now)
+    else this.#refusedAt.delete(peerIn(target) ?? target)
+  }
+
+  forgetRefusals(): void {
+    this.#refusedAt.clear()
   }
 
   reported(leads: Founding['leads']): void {
@@ -51,16 +63,51 @@ export class BootstrapList {
   get peers(): string[] | undefined {
     if (this.#targets.length === 0) return undefined
     const peers = new Set<string>()
-    for (const targets of groupBy(this.#targets, ([, source]) => source)) {
-      // The hosts behind a dual-stack name may listen in only one address family.
-      const reached = groupBy(targets, ([target]) => target.split('/')[1])
-        .map((family) => family.map(([target]) => this.#peerAt(target)))
+    for (const families of this.#sources) {
+      const reached = families
+        .map((family) => family.map((target) => this.#peerAt(target)))
         .find((family) => family.every((peer) => peer !== undefined))
       if (reached === undefined) return undefined
       for (const peer of reached) peers.add(peer)
     }
     peers.delete(this.#view.own.peer)
     return [...peers]
+  }
+
+  /** Whether the latest news of every other node in the list is its leave notice or a refused dial. */
+  get haveStopped(): boolean {
+    const departed = [...this.#view.known.values()].filter(({ state }) => state === 'left')
+    // A peer that dialled first is recognised only by the addresses that it announced.
+    const hasLeft = (target: string): boolean => {
+      const known = peerIn(target) ?? this.#dialled.get(target)
+      return departed.some(({ peer, record }) => peer === known || isOwnAddress(target, record.addresses))
+    }
+    const hasStopped = (target: string): boolean => hasLeft(target) || Number.isFinite(this.#vacantAt(target))
+    return this.#sources.every((families) => families.some((family) => family.every(hasStopped)))
+  }
+
+  /** The monotonic time since which every address has refused a dial, or minus infinity. */
+  get refusedSince(): number {
+    if (this.#targets.length === 0) return Number.NEGATIVE_INFINITY
+    const since = (family: string[]): number => Math.min(...family.map((target) => this.#vacantAt(target)))
+    return Math.min(...this.#sources.map((families) => Math.max(...families.map(since))))
+  }
+
+  /** When the target was last seen to have no other node. */
+  #vacantAt(target: string): number {
+    const { own, now } = this.#view
+    if (this.#peerAt(target) === own.peer) return now
+    return this.#refusedAt.get(peerIn(target) ?? target) ?? Number.NEGATIVE_INFINITY
+  }
+
+  /** The targets of each configured address by address family. The hosts behind a dual-stack name may use only one. */
+  get #sources(): string[][][] {
+    return groupBy(this.#targets, ([, source]) => source).map((entries) =>
+      groupBy(
+        entries.map(([target]) => target),
+        (target) => target.split('/')[1]
+      )
+    )
   }
 
   #peerAt(target: string): string | undefined {

@@ -20,6 +20,8 @@ import { BootstrapList } from './bootstrap-list.ts'
 
 /** How long a node waits for peers that may dial it. It is below the default timeout of the calls that wait for the join. */
 export const GRACE_MS = 4_000
+/** How long a leave notice or a refusal counts as proof that a bootstrap peer is not running. It spans two redials. */
+const VACANCY_MS = 5_000
 const MAX_FORMER_PEERS = 1_024
 
 /**
@@ -30,7 +32,8 @@ const MAX_FORMER_PEERS = 1_024
  * 3. It founds the mesh. That takes a group of nodes that list only each other, have reached each other and have not
  *    joined. The one with the lowest peer ID joins, and the others follow by the first rule.
  *
- * A node other than a seed is unjoined again once its last peer has failed, because the mesh may live on without it.
+ * A node other than a seed is unjoined again once it has lost its last peer, because the mesh may live on without it. The
+ * exception is a node that *remains*: its last peer has left, and all its bootstrap addresses keep refusing connections.
  */
 export class JoinState {
   isJoined = false
@@ -40,7 +43,11 @@ export class JoinState {
   #plan: JoinPlan = { hasBootstrap: false, hasDiscovery: false, remembered: [] }
   /** Until this monotonic time, only the first rule applies. */
   #graceUntil = Number.NEGATIVE_INFINITY
+  /** Until this monotonic time, the second rule does not apply. */
+  #seedGraceUntil = Number.NEGATIVE_INFINITY
   #hadPeers = false
+  /** Set while the node is alone because its last peer has left. It is joined until this monotonic time. */
+  #remainsUntil: number | undefined
   /** The JSON of the announced founding entry. */
   #announced: string | undefined
 
@@ -53,9 +60,9 @@ export class JoinState {
   plan(plan: JoinPlan): void {
     this.#plan = plan
     for (const { peer } of plan.remembered) this.#former.add(peer)
-    const expectsPeers =
-      plan.hasDiscovery || plan.mayHaveForgotten || plan.remembered.some(({ hasLeft }) => hasLeft !== true)
+    const expectsPeers = plan.hasDiscovery || plan.remembered.some(({ hasLeft }) => hasLeft !== true)
     if (expectsPeers) this.#graceUntil = this.#view.now + GRACE_MS
+    if (expectsPeers || plan.mayHaveForgotten) this.#seedGraceUntil = this.#view.now + GRACE_MS
   }
 
   read(targets: readonly string[], sources?: ReadonlyMap<string, string>): void {
@@ -66,6 +73,25 @@ export class JoinState {
   leadsTo(target: string, peer: string): void {
     this.#bootstrap.leadsTo(target, peer)
     this.review()
+  }
+
+  dialled(target: string, wasRefused: boolean): void {
+    this.#bootstrap.dialled(target, wasRefused)
+    if (this.#remainsUntil === undefined || !wasRefused || this.#view.leaving) return
+    const until = Math.max(this.#remainsUntil, this.#bootstrap.refusedSince + VACANCY_MS)
+    if (!this.isJoined && this.#view.now < until) this.#join()
+    this.#remainsUntil = until
+  }
+
+  /** Monotonic time may have stood still during a sleep, so earlier refusals prove nothing. */
+  woke(): void {
+    this.#bootstrap.forgetRefusals()
+    if (this.#remainsUntil !== undefined) this.#remainsUntil = Number.NEGATIVE_INFINITY
+  }
+
+  /** Whether the node stays joined only as long as it keeps dialling its bootstrap addresses. */
+  get needsRefusals(): boolean {
+    return this.isJoined && this.#remainsUntil !== undefined
   }
 
   /** Call it after the delta has been applied. */
@@ -95,13 +121,22 @@ export class JoinState {
     const view = this.#view
     const hasLostLast = this.#hadPeers && view.live === 0
     this.#hadPeers = view.live > 0
-    if (!hasLostLast || !this.isJoined || view.leaving) return
+    if (this.#hadPeers) this.#remainsUntil = undefined
+    if (!this.isJoined || view.leaving) return
+    if (hasLostLast) this.#onAlone()
+    if (this.#remainsUntil !== undefined && view.now >= this.#remainsUntil) this.isJoined = false
+  }
+
+  #onAlone(): void {
+    const view = this.#view
     let last: MemberEntry | undefined
     for (const member of view.known.values()) {
       this.#former.add(member.peer)
       if (last === undefined || member.downAt > last.downAt) last = member
     }
-    if (last?.state !== 'left' && !this.#isSeed) this.isJoined = false
+    if (this.#isSeed) return
+    if (last?.state !== 'left') this.isJoined = false
+    else this.#remainsUntil = view.now + (this.#bootstrap.haveStopped ? VACANCY_MS : 0)
   }
 
   tick(): void {
@@ -128,9 +163,8 @@ export class JoinState {
       this.#bootstrap.reported(founding.leads)
     }
     const joining = [...view.contacts.values()].filter(({ isJoining }) => isJoining).map(({ peer }) => peer)
-    const isInGrace = view.now < this.#graceUntil
-    const awaits = isInGrace ? undefined : this.#awaited(joining)
-    if ((!isInGrace && this.#isSeed) || isFounder(view.own.peer, awaits, founders)) this.#join()
+    const awaits = view.now < this.#graceUntil ? undefined : this.#awaited(joining)
+    if ((view.now >= this.#seedGraceUntil && this.#isSeed) || isFounder(view.own.peer, awaits, founders)) this.#join()
     else this.#announce(joining.length === 0 ? undefined : { awaits, leads: this.#bootstrap.leads })
   }
 
@@ -148,6 +182,7 @@ export class JoinState {
   #join(): void {
     const view = this.#view
     this.isJoined = true
+    this.#remainsUntil = undefined
     this.#announce(undefined)
     for (const contact of view.contacts.values()) this.#prompt(contact)
     view.sink.push({ kind: 'joined' })
