@@ -122,6 +122,8 @@ export interface Gateway {
   start(nodeComponents: GatewayComponents): Promise<void>
   /** Whether a client is waiting for a call. */
   readonly busy?: boolean
+  /** The number of accepted tasks that `stop` would end unfinished, and that no other gateway would continue. */
+  readonly abandoned?: number
   /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
   drain?(): Promise<void>
   /** Called before a drain. Briefly lets outside workers reach another gateway, while their agents are still announced. */

@@ -14,6 +14,7 @@ const KINDS = {
   ],
   publications: ['publication', `${WAIT_LONGER}, or publish and subscribe with \`durable\`.`],
   deadLetters: ['dead letter', 'Replay or drop dead letters first, or give the node a dataDir.'],
+  tasks: ['gateway task', `${WAIT_LONGER}, or set a2a.tasks and mcp.tasks to 'replicated'.`],
   rumours: ['rumour', 'Stop while a peer is reachable, or spread the rumours again.'],
   mapWrites: ['map write', 'Stop while a peer is reachable, or give the node a dataDir.'],
   rateLimitKeys: ['rate-limit key', `${WAIT_LONGER}, or give the node a dataDir.`]

@@ -185,13 +185,14 @@ export class Lifecycle {
   }
 
   #unfinished(): AbandonedWork {
-    const { delivery, agents, handling, gossip, rates } = this.#services
+    const { delivery, agents, handling, gossip, rates, platform } = this.#services
     const sent = delivery.abandoned
     const received = agents.inboxes().reduce((sum, inbox) => sum + inbox.unrepeatable, handling.unrepeatable)
     return {
       ...sent,
       messages: sent.messages + received,
       publications: 0,
+      tasks: (platform.gateways ?? []).reduce((sum, { abandoned = 0 }) => sum + abandoned, 0),
       rumours: gossip.abandoned,
       mapWrites: gossip.maps.abandoned,
       rateLimitKeys: rates.unsaved

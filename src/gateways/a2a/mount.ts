@@ -62,6 +62,10 @@ export class A2aMount implements HttpMount {
     await table.open()
   }
 
+  get abandoned(): number {
+    return this.#started?.handler.local.running ?? 0
+  }
+
   async drain(): Promise<void> {
     await this.#started?.handler.drain()
   }

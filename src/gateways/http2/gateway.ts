@@ -113,6 +113,10 @@ export class Http2Gateway implements Gateway {
     return this.#handler?.busy === true
   }
 
+  get abandoned(): number {
+    return this.#options.mounts.reduce((sum, { abandoned = 0 }) => sum + abandoned, 0)
+  }
+
   async drain(): Promise<void> {
     this.#server?.drain()
     await Promise.all([this.#handler?.drain(), ...this.#options.mounts.map((mount) => mount.drain?.())])

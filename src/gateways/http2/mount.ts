@@ -45,6 +45,8 @@ export interface HttpMount {
   start?(components: GatewayComponents): void | Promise<void>
   /** Resolves when work that outlives its request is done. */
   drain?(): Promise<void>
+  /** See `Gateway.abandoned`. */
+  readonly abandoned?: number
   /** Called before the listener closes, even if `start` was not. */
   stop?(): void | Promise<void>
 }

@@ -31,6 +31,11 @@ export class LocalTasks implements TaskStore {
     this.#clock = clock
   }
 
+  /** The running turns. A stop fails them, also with a disk. */
+  get running(): number {
+    return this.#runs.size
+  }
+
   /** Waits for the running turns, and then ends the subscriptions to waiting tasks. */
   async drain(): Promise<void> {
     while (this.#runs.size > 0) await Promise.all(Array.from(this.#runs.values(), ({ done }) => done))

@@ -50,6 +50,10 @@ export class McpMount implements HttpMount {
     return endpoint.handle(request, caller, body)
   }
 
+  get abandoned(): number {
+    return this.#settings?.tasks.abandoned ?? 0
+  }
+
   async drain(): Promise<void> {
     await this.#settings?.tasks.drain()
   }

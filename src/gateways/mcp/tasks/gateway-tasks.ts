@@ -36,6 +36,10 @@ export class GatewayTasks {
     return withPinnedTasks(replicated, local)
   }
 
+  get abandoned(): number {
+    return this.#memory.working
+  }
+
   /** Resolves when the tasks that would be lost with this process have ended. */
   drain(): Promise<void> {
     return this.#memory.drain()

@@ -59,6 +59,10 @@ export class MemoryTasks {
     }
   }
 
+  get working(): number {
+    return [...this.#entries.values()].filter(({ task }) => task.state === 'working').length
+  }
+
   async drain(): Promise<void> {
     while (this.#running.size > 0) await Promise.all(this.#running)
   }
