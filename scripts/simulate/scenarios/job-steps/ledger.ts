@@ -21,6 +21,7 @@ export interface Process {
 /** One call of a handler. */
 export interface Run {
   readonly job: string
+  readonly attempt: number
   readonly process: Process
   readonly at: number
 }
@@ -46,7 +47,7 @@ export class Ledger {
   readonly #now: () => number
   readonly #calls = new Map<string, Call[]>()
   /** By path: the first value that a handler has got, and the job's id or the step's key. */
-  readonly #resolved = new Map<string, { value: unknown; at: number }>()
+  readonly #resolved = new Map<string, { value: unknown; at: number; attempt: number }>()
   readonly #identities = new Map<string, string>()
   readonly #paths = new Map<string, string>()
   /** By path, when the last `cancel()` of a job ended. */
@@ -61,8 +62,8 @@ export class Ledger {
     if (!holds) this.violation ??= new Violation(invariant, { ...details, at: this.#now() })
   }
 
-  started(id: string, plan: JobPlan, process: Process): Run {
-    const run = { job: plan.path, process, at: this.#now() }
+  started(id: string, plan: JobPlan, attempt: number, process: Process): Run {
+    const run = { job: plan.path, attempt, process, at: this.#now() }
     const isPaused = this.pause !== undefined && (this.pause.type ?? plan.type) === plan.type
     this.must(!isPaused || process.isFaulty, 'no job starts during a pause', { run })
     this.#identify(plan.path, id, 'a child is submitted once')
@@ -76,13 +77,15 @@ export class Ledger {
     const call = { run, value: `${path} call ${calls.length + 1}`, isFirst: calls.length === 0, mayRepeat: false }
     this.#calls.set(path, [...calls, call])
     this.#identify(path, key, 'a step keeps its idempotency key, and shares it with no other')
-    const isOpen = run.at <= (this.#resolved.get(path)?.at ?? run.at)
-    this.must(isOpen, 'a later attempt does not call a step that has resolved', { path, run })
+    const resolved = this.#resolved.get(path) ?? run
+    // An attempt that was on its way to a lost worker starts when that worker returns, possibly after its successor.
+    const isEarlier = run.at <= resolved.at || (run.process.isFaulty && run.attempt < resolved.attempt)
+    this.must(isEarlier, 'a later attempt does not call a step that has resolved', { path, run })
     return call
   }
 
-  resolved(path: string, value: unknown): void {
-    const first = this.#resolved.get(path) ?? { value, at: this.#now() }
+  resolved({ attempt }: Run, path: string, value: unknown): void {
+    const first = this.#resolved.get(path) ?? { value, at: this.#now(), attempt }
     this.#resolved.set(path, first)
     const holds = String(value).startsWith(`${path} `) && isDeepStrictEqual(value, first.value)
     this.must(holds, 'every attempt gets the same value from a step or child', { path, value, first })

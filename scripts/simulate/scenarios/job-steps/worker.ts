@@ -36,7 +36,7 @@ class Attempt {
     this.#message = message
     this.#ctx = ctx
     this.#environment = environment
-    this.#run = environment.ledger.started(message.id, message.data, environment.process)
+    this.#run = environment.ledger.started(message.id, message.data, ctx.attempt, environment.process)
   }
 
   async run(): Promise<string> {
@@ -60,7 +60,8 @@ class Attempt {
       else {
         values.push(await this.#start(action))
         this.#environment.note(`${action.path} resolves`)
-        this.#environment.ledger.resolved(action.kind === 'child' ? action.job.path : action.path, values.at(-1))
+        const path = action.kind === 'child' ? action.job.path : action.path
+        this.#environment.ledger.resolved(this.#run, path, values.at(-1))
       }
     }
     return values
