@@ -188,7 +188,7 @@ export function toLockTimeout(error: unknown, name: string): unknown {
   if (!(error instanceof MeshError) || error.code !== 'ERR_NO_QUORUM') return error
   return new MeshError(
     'ERR_LOCK_TIMEOUT',
-    `Lock "${name}" timed out. Another holder has it, or the group has no quorum.`,
+    `Lock "${name}" timed out. Another holder has it, or the group has no quorum. Try again or pass a longer \`timeout\`, and check the voters with \`phoenix consensus\`.`,
     { cause: error, details: { name } }
   )
 }
