@@ -82,10 +82,10 @@ export const acceptedWork: readonly Mutant[] = [
   },
   {
     ...ACCEPTED,
-    name: 'a stop does not hand over its share of a quota',
-    file: 'src/node/lifecycle.ts',
-    find: 'await services.rates.drained()',
-    replace: 'await undefined'
+    name: 'the share of a quota is withheld after a graceful stop',
+    file: 'src/rate-limits/core/limit-participants.ts',
+    find: 'if (left) this.#addDeparted(sharer.mark)',
+    replace: 'if (false) this.#addDeparted(sharer.mark)'
   },
   // What is gone stays gone.
   {

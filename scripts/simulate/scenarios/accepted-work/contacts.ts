@@ -61,6 +61,10 @@ export class Contacts {
     this.#sampledAt = now
   }
 
+  hasReached(process: Process): boolean {
+    return this.#reached.has(process)
+  }
+
   /** Whether the two have been in contact for the last `ms`. */
   areTogether(a: Process, b: Process, ms = 0): boolean {
     return this.#circles.get(a)?.has(b) === true && this.#contacts.get(a)!.get(b)!.since <= this.#now() - ms

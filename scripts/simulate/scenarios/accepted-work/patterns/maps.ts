@@ -136,7 +136,8 @@ export class Maps implements Pattern {
     if (program.excuse('abandoned', (by.abandoned.mapWrites ?? 0) > 0)) return true
     const isStored = [...seen.keys()].some(({ hasDisk }) => hasDisk)
     const awaited = this.#stops.get(by)?.expected.filter(({ stoppingAt }) => stoppingAt > by.stoppedAt + SPREAD_MS)
-    if (isStored || (seen.size === 1 && awaited?.some(({ startedAt }) => startedAt < at))) return false
+    const wasAlone = program.contacts.hasReached(by) && !awaited?.some(({ startedAt }) => startedAt < at)
+    if (isStored || (seen.size === 1 && !wasAlone)) return false
     const wasLast = ([process, { heirs }]: [Process, Stop]): boolean =>
       !process.hasDisk && process.stoppedAt >= at && !heirs.some((heir) => heir.stoppingAt > process.stoppedAt)
     return program.excuse('last-copy', [...this.#stops].some(wasLast))

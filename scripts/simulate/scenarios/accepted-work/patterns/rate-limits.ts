@@ -1,6 +1,6 @@
 /**
- * A daily quota for each user, shared by all nodes. No user gets more than the quota. A new user gets at least half of
- * it, after any deployment and however many other users there are.
+ * A daily quota for each user, shared by all nodes. No user gets more than the quota. A new user gets the whole quota
+ * after any deployment, however many other users there are, and at least half of it if hosts have slept.
  */
 
 import type { Process } from '../process.ts'
@@ -66,7 +66,9 @@ export class RateLimits implements Pattern {
   async probe(process: Process): Promise<void> {
     const program = this.#program
     const granted = await this.#acquire(process, 'newcomer', CAPACITY)
-    program.must(granted >= CAPACITY / 2, 'a new user gets a quota', { on: process.name, granted })
+    // The share of a process that stopped while its peers slept may still be withheld.
+    const hasSlept = program.processes.some(({ sleeps }) => sleeps.length > 0)
+    program.must(granted >= (hasSlept ? CAPACITY / 2 : CAPACITY - 1), 'a new user gets a quota', { on: process.name, granted })
     if (!program.chance.happens(0.1)) return
     const { rateLimits } = process.node
     rateLimits.create('local', QUOTA)

@@ -59,10 +59,16 @@ export class Rumours implements Pattern {
     const program = this.#program
     for (const [id, { origin, at, resolvedAt, heard, audience }] of this.#spreads) {
       for (const listener of audience) {
-        const end = resolvedAt + ARRIVAL_MS
+        const wokeAt = listener.sleeps.findLast(({ from }) => from < resolvedAt + ARRIVAL_MS)?.to ?? 0
+        const end = Math.max(resolvedAt, wokeAt) + ARRIVAL_MS
         if (heard.has(listener) || listener.stoppingAt < end) continue
         if (program.excuse('abandoned', (origin.abandoned.rumours ?? 0) > 0)) continue
-        if (program.excuse('asleep', listener.sleptBetween(at, end) || origin.sleptBetween(at, end))) continue
+        const holders = [origin, ...heard]
+        const isAsleep = end > at + TTL_MS || listener.sleptBetween(end - ARRIVAL_MS + 1, end)
+        if (program.excuse('asleep', isAsleep || holders.some((holder) => holder.sleptBetween(at, end)))) continue
+        // The origin has handed the rumour over, and its heirs have stopped before the listener woke.
+        const isGone = wokeAt > at && holders.some((one) => one !== origin) && holders.every((one) => one.stoppingAt < end)
+        if (program.excuse('last-copy', isGone)) continue
         yield new Violation('a rumour reaches every listener', { id, origin: origin.name, listener: listener.name })
       }
     }
