@@ -137,7 +137,7 @@ describe('a gateway that has not joined the mesh', () => {
     await started
   })
 
-  it('serves at once if it is its own bootstrap peer', async () => {
+  it('serves without a peer if it is its own bootstrap peer', async () => {
     const own = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
     await using gateway = await plainNode({}, { logger: false, listen: own, bootstrap: own })
     assert.equal((await gateway.post('/agents/nobody/requests/greet')).status, 404)
