@@ -88,7 +88,9 @@ export const ENTRY = f.map({
   /** Since when the node has taken part without losing the mesh, in ms since the Unix epoch. */
   since: f.count,
   /** The fraction of the limit that the node keeps unused for failed participants. */
-  reserved: f.optional(f.number(0, MAX_RESERVED))
+  reserved: f.optional(f.number(0, MAX_RESERVED)),
+  /** True once the node has the limit's buckets, from its disk or from the mesh, or has founded the limit. */
+  informed: f.optional(f.flag)
 })
 
 /** The membership entry for a shared limit, with the quota that the node declares. */

@@ -16,10 +16,11 @@ import { Coalescer } from '../telemetry/coalesce.ts'
 import { type GossipEffect, type GossipInput, GossipMachine } from './core/machine.ts'
 import type { ReceivedRumour, RumourListener } from './listeners.ts'
 import { Listeners } from './listeners.ts'
-import { Maps, mapName } from './maps.ts'
+import { Maps } from './maps.ts'
 import { RumourOutbox } from './outbox.ts'
 import { RumourValidator } from './rumour-validator.ts'
 import { COUNTED, GossipSender } from './sender.ts'
+import { mapName } from './shared-map.ts'
 import type { GossipComponents } from './types.ts'
 
 /** How long `spread()` waits by default for the node to join. */
@@ -58,6 +59,8 @@ export class GossipDriver implements LinkHandler {
   readonly #coalescer: Coalescer
   /** When a stopping node last sent its digest to each peer, in monotonic ms. */
   readonly #handedAt = new Map<string, number>()
+  /** Set once the node drains: the peers that it has not seen leave. It gives up on them early, but they may return. */
+  #awaited: Set<string> | undefined
   #joined = false
   #stopped = false
   #round: { timer: Timer; due: number } | undefined
@@ -84,6 +87,7 @@ export class GossipDriver implements LinkHandler {
       sender: this.#sender,
       spread: async (map, changes, ttl, fanout) => void (await this.#send(MAP_TOPIC + map, changes, ttl, fanout)),
       refused: (peer) => this.#refused(peer, 'malformed'),
+      isWholeMesh: () => this.#isWholeMesh(),
       opened: () => this.#listen()
     })
     links.register(this)
@@ -135,6 +139,7 @@ export class GossipDriver implements LinkHandler {
    * nothing would be abandoned, and those peers have confirmed them or made no progress for `HAND_OVER_MS`. Never rejects.
    */
   async drained(): Promise<void> {
+    this.#awaited ??= this.#watchPeers()
     await this.flushed().catch(() => {})
     const { clock, broadcast, links } = this.#c
     const began = clock.monotonic()
@@ -155,6 +160,17 @@ export class GossipDriver implements LinkHandler {
     }
   }
 
+  #watchPeers(): Set<string> {
+    const { membership, links } = this.#c
+    const peers = new Set(links.reconnections?.peers())
+    membership.subscribe((event) => {
+      if (event.kind !== 'member-down') return
+      if (event.reason === 'dead') peers.add(event.member.record.peer)
+      else peers.delete(event.member.record.peer)
+    })
+    return peers
+  }
+
   /** A peer's digest lacks what is still travelling to it, so each request waits for the traffic before it. */
   #handOver(candidates: readonly string[], now: number): void {
     const { links, broadcast } = this.#c
@@ -168,11 +184,14 @@ export class GossipDriver implements LinkHandler {
 
   /** The number of this node's unexpired rumours that no peer is known to have. A node that is alone owes none. */
   get abandoned(): number {
-    const { clock, membership, links } = this.#c
-    const unconfirmed = this.#machine.unconfirmed(clock.monotonic())
-    if (unconfirmed === 0) return 0
-    const isAlone = membership.isJoined && !links.reconnections?.size && Iterator.from(membership.members()).next().done
-    return isAlone ? 0 : unconfirmed
+    const unconfirmed = this.#machine.unconfirmed(this.#c.clock.monotonic())
+    return unconfirmed === 0 || this.#isWholeMesh() ? 0 : unconfirmed
+  }
+
+  #isWholeMesh(): boolean {
+    const { membership, links } = this.#c
+    const awaitsPeer = Boolean(links.reconnections?.size || this.#awaited?.size)
+    return membership.isJoined && !awaitsPeer && Iterator.from(membership.members()).next().done === true
   }
 
   /** Flushes pending writes, then closes listeners, watchers and maps. Does not wait for peers. */

@@ -1,11 +1,12 @@
 /** Finds the peers that hold a replica of a gossip map. */
 
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
+import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
 import type { Member } from '../membership/core/types.ts'
 import type { Holder, ReplicaState } from './core/map-sources.ts'
 import type { GossipComponents } from './types.ts'
 
-type Components = Pick<GossipComponents, 'membership' | 'links' | 'host' | 'rng' | 'neighbours' | 'admits'>
+type Components = Pick<GossipComponents, 'membership' | 'copies' | 'links' | 'host' | 'rng' | 'neighbours' | 'admits'>
 
 /** The fraction of rounds that may open a new connection, divided by the number of replicas among the neighbours. */
 const DIAL_PROBABILITY = 0.1
@@ -53,6 +54,13 @@ export class MapHolders {
     const rank = ({ peer, state, isAlive }: Holder): number =>
       4 * Number(isAlive) + 2 * Number(state === 'ready') + Number(host.isConnected(peer))
     return holders.sort((a, b) => rank(b) - rank(a))
+  }
+
+  /** A node that stores the map and has left or failed, unless a live one stores it too. */
+  absent(map: string): CopyHolder | undefined {
+    const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)
+    const state = holder && this.#c.membership.member(holder.peer)?.state
+    return state === 'alive' || state === 'suspect' ? undefined : holder
   }
 
   /**

@@ -3,8 +3,10 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import type { MapMessage } from '../../protocols/gossip/messages.ts'
+import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
+import { holderAway } from '../membership/stored-copies.ts'
 import type { ReplicaInput } from './core/map-replica.ts'
 import { type Holder, MapSources, type ReplicaState } from './core/map-sources.ts'
 import type { MapHolders } from './map-holders.ts'
@@ -12,10 +14,11 @@ import type { GossipSender } from './sender.ts'
 import type { SharedMap } from './shared-map.ts'
 import type { GossipComponents } from './types.ts'
 
-interface Components extends Pick<GossipComponents, 'membership' | 'clock' | 'host' | 'broadcast'> {
+interface Components extends Pick<GossipComponents, 'membership' | 'copies' | 'clock' | 'host' | 'broadcast'> {
   sender: GossipSender
   holders: MapHolders
   isDraining(): boolean
+  isWholeMesh(): boolean
   /** Resolves once earlier local writes have been passed to the broadcast. */
   broadcasted(): Promise<void>
   /** Called when the replica is no longer needed in memory. */
@@ -45,6 +48,7 @@ const LINGER_MS = 10_000
 /**
  * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
  * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
+ * Without a stored copy of its own, it then still waits for an absent node that stores the map.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
  * others, since it may be the only one that has them. All times are monotonic ms.
@@ -143,6 +147,7 @@ export class MapSync {
       await map.save().catch((error: unknown) => {
         if (!isEnding) throw error
       })
+      this.#announceCopy()
       if (map.unconfirmed > 0 || (isEnding && map.state.context.changes > 0)) await this.#replicate(isEnding)
       await map.save()
     } finally {
@@ -165,16 +170,27 @@ export class MapSync {
     }
   }
 
-  /** The number of writes that a stop would lose now. The last replica of a map has nobody to give them to. */
+  /** The number of writes that a stop would lose now. */
   get abandoned(): number {
     const { map } = this
     if (map.durable) return map.unsafe
     if (!this.#c.membership.isJoined) return map.unsafe
     const holders = this.#c.holders.of(map.id)
-    if (!holders.some(stays)) return 0
+    if (!holders.some(stays)) {
+      if (this.#awaitedHolder() !== undefined) return map.unseen
+      // The map ends with this replica. That loses nothing if it is empty, or if no node is left to read it.
+      return map.isTransient || map.state.size === 0 || this.#c.isWholeMesh() ? 0 : map.unseen
+    }
     // Every other replica is still fetching from this one.
     const isOnlyCopy = map.replica.isReady && holders.every(({ state }) => state === 'opening')
     return isOnlyCopy && map.replica.confirmed < this.#finalVersion ? Math.max(map.unsafe, map.state.size) : map.unsafe
+  }
+
+  /** The absent node whose stored copy this replica lacks, or would outlast the writes that only this replica has. */
+  #awaitedHolder(): CopyHolder | undefined {
+    const { map } = this
+    const isNeeded = map.replica.isReady ? map.unseen > 0 : !this.#wasStored
+    return isNeeded ? this.#c.holders.absent(map.id) : undefined
   }
 
   /** Hands the replica over and releases it. After a failure, the next round tries again. */
@@ -191,7 +207,7 @@ export class MapSync {
   }
 
   stop(): void {
-    this.#stopped.abort(new MeshError('ERR_STOPPED', `Map "${this.map.id}" is closed.`))
+    this.#stopped.abort(new MeshError('ERR_STOPPED', `Map "${this.map.name}" is closed.`))
     this.#timer?.cancel()
     this.#c.sender.abandon(this.map.id)
     this.map.close()
@@ -202,6 +218,7 @@ export class MapSync {
   round(): void {
     const { map } = this
     if (map.isLoaded) map.save().catch(() => {})
+    this.#announceCopy()
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
     else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS)) this.close()
   }
@@ -279,6 +296,7 @@ export class MapSync {
     const source = sender.sourceOf(id)
     const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
     const next = this.#sources.next(holders, isArriving ? source : undefined)
+    if (next.kind === 'no-source' && this.#awaitedHolder() !== undefined) return
     if (next.kind === 'fetch') {
       sender.abandon(id)
       this.#handle(next)
@@ -318,7 +336,7 @@ export class MapSync {
     const isSilent = clock.monotonic() - Math.max(movedAt, this.#heardAt) >= SILENCE_MS
     const isAlone = isOptional
       ? isSilent || !takers.some(({ isAlive }) => isAlive)
-      : takers.length === 0 && membership.isJoined
+      : takers.length === 0 && membership.isJoined && this.#awaitedHolder() === undefined
     if (version === 0 && !isOptional ? map.replica.isReady : map.replica.confirmed >= version || isAlone) resolve()
     else if (map.state.isOverfull) reject(map.overfull())
     else if (clock.monotonic() - movedAt >= STALL_MS) reject(this.#stalled(version === 0 ? 'sent' : 'confirmed'))
@@ -327,11 +345,19 @@ export class MapSync {
   }
 
   #stalled(verb: 'sent' | 'confirmed'): MeshError {
-    const { id } = this.map
-    if (!this.#c.membership.isJoined)
-      return new MeshError('ERR_NOT_JOINED', `Map "${id}" has no replica in reach, because the node has lost the mesh.`)
-    const peers = this.#c.holders.of(id).map(({ peer }) => peer)
-    const text = `No replica has ${verb} map "${id}" within ${STALL_MS} ms. The node keeps trying, so ask again later.`
+    const { id, name } = this.map
+    const { membership, holders } = this.#c
+    if (!membership.isJoined)
+      return new MeshError(
+        'ERR_NOT_JOINED',
+        `Map "${name}" has no replica in reach, because the node has lost the mesh.`
+      )
+    const absent = this.#awaitedHolder()
+    if (absent !== undefined) return holderAway(`map "${name}"`, absent)
+    const peers = holders.of(id).map(({ peer }) => peer)
+    const names = peers.slice(0, 3).map((peer) => `"${membership.member(peer)?.record.name ?? peer}"`)
+    const hint = names.length === 0 ? '' : ` Check the nodes that hold it, such as ${names.join(', ')}.`
+    const text = `No replica has ${verb} map "${name}" within ${STALL_MS} ms.${hint} The node keeps trying, so ask again later.`
     return new MeshError('ERR_TIMEOUT', text, { details: { peers } })
   }
 
@@ -343,7 +369,14 @@ export class MapSync {
     else if (!map.isOpen || (this.#wasStored && state === 'opening')) state = 'stored'
     if (this.#entry?.state !== state)
       this.#entry = { state, version: this.#c.membership.set(ENTRY_PREFIX + map.id, state) }
+    this.#announceCopy()
     return this.#entry.version
+  }
+
+  /** Writes that were made before the replica was ready are no copy of the map. */
+  #announceCopy(): void {
+    const { map } = this
+    if (map.isStored && map.replica.isReady) this.#c.copies.hold(ENTRY_PREFIX + map.id)
   }
 }
 

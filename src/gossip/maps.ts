@@ -14,7 +14,7 @@ import { storedMaps } from './map-store.ts'
 import { MapSync } from './map-sync.ts'
 import { randomIncarnation } from './outbox.ts'
 import type { GossipSender } from './sender.ts'
-import { SharedMap } from './shared-map.ts'
+import { mapName, SharedMap } from './shared-map.ts'
 import type { GossipComponents, MapKind } from './types.ts'
 
 export interface MapsComponents extends GossipComponents {
@@ -22,6 +22,8 @@ export interface MapsComponents extends GossipComponents {
   /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
   refused(peer: string): void
+  /** Whether the node has joined, and no other node is a member or is reconnecting. */
+  isWholeMesh(): boolean
   /** Called when a map opens, so that the node starts receiving rumours. */
   opened(): void
 }
@@ -48,12 +50,19 @@ export class Maps {
   readonly #changed = new Set<SharedMap>()
   #flushing: Promise<void> = Promise.resolve()
   #round: Timer | undefined
+  /** The writes that were lost when their maps were closed. */
+  #lost = 0
   #isDraining = false
   #isStopped = false
 
   constructor(components: MapsComponents) {
     this.#c = components
     this.#holders = new MapHolders({ ...components, admits: (peer, id) => components.admits(peer, mapName(id)) })
+    components.membership.subscribe((event) => {
+      if (event.kind !== 'entry' || event.entry.value !== 'leaving' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
+      // The peer has had the broadcasts up to now.
+      this.#replicas.get(event.entry.key.slice(ENTRY_PREFIX.length))?.map.markSeen()
+    })
   }
 
   get size(): number {
@@ -63,6 +72,7 @@ export class Maps {
   /** Announces the stored maps, so that no peer takes one for new before this node's program has opened it. */
   start(): void {
     for (const id of storedMaps(this.#c.store())) this.#announceStored(id)
+    for (const id of this.#stored) this.#c.copies.hold(ENTRY_PREFIX + id)
   }
 
   /**
@@ -74,17 +84,18 @@ export class Maps {
     const known = this.#replicas.get(id)
     if (known?.map.isOpen) {
       if (known.map.durable || !durable) return known.map
-      throw new MeshError('ERR_CONFIG', `Map "${id}" is already open without "durable". Close it first.`, {
+      throw new MeshError('ERR_CONFIG', `Map "${mapName(id)}" is already open without "durable". Close it first.`, {
         details: { key: 'durable' }
       })
     }
     const store = this.#c.store()
     if (durable && !store.durable)
-      throw new MeshError('ERR_NO_DATA_DIR', `Map "${id}" is durable, so the node needs a dataDir.`)
+      throw new MeshError('ERR_NO_DATA_DIR', `Map "${mapName(id)}" is durable, so the node needs a dataDir.`)
     if (known === undefined) this.#checkCount()
     // A map that is opened in memory must not write to the stored copy that a peer has had loaded.
     const sync = known === undefined || (durable === false && known.map.durable) ? this.#add(id) : known
     if (durable ?? store.durable) sync.map.persist(store)
+    sync.map.isTransient = durable === false
     sync.open(sync.map.isStored || (sync.map.durable && this.#stored.has(id)))
     this.#c.opened()
     return sync.map
@@ -120,7 +131,7 @@ export class Maps {
       holders: this.#holders,
       isDraining: () => this.#isDraining,
       broadcasted: () => this.#flushing,
-      released: () => this.#release(map)
+      released: () => this.#release(sync)
     })
     this.#replicas.get(id)?.stop()
     this.#replicas.set(id, sync)
@@ -169,7 +180,7 @@ export class Maps {
 
   /** The number of writes that a stop would lose now. */
   get abandoned(): number {
-    return this.#replicas.values().reduce((sum, { abandoned }) => sum + abandoned, 0)
+    return this.#replicas.values().reduce((sum, { abandoned }) => sum + abandoned, this.#lost)
   }
 
   stop(): void {
@@ -224,10 +235,13 @@ export class Maps {
     })
   }
 
-  #release({ id, isStored }: SharedMap): void {
+  #release({ map: { id, isStored }, abandoned }: MapSync): void {
+    this.#lost += abandoned
     this.#replicas.delete(id)
     if (isStored || this.#stored.has(id)) this.#announceStored(id)
-    if (!this.#stored.has(id)) this.#c.membership.delete(ENTRY_PREFIX + id)
+    if (this.#stored.has(id)) return
+    this.#c.membership.delete(ENTRY_PREFIX + id)
+    this.#c.copies.release(ENTRY_PREFIX + id)
   }
 
   #announceStored(id: string): void {
@@ -238,11 +252,6 @@ export class Maps {
 
 function sizeOf({ key, cell, over }: MapChange): number {
   return key.length + (cell?.value.length ?? 0) + 100 * over.length
-}
-
-/** Strips the kind prefix from a map's ID. */
-export function mapName(id: string): string {
-  return id.slice(id.indexOf('/') + 1)
 }
 
 const SET: MapKind = 'observed-remove-set'

@@ -53,6 +53,8 @@ export class SharedMap {
   readonly state: ObservedRemoveMap
   readonly replica: MapReplica
   opening: Opening = { isOpen: false }
+  /** Whether the program has passed `durable: false`, and so accepts that the map ends with its last replica. */
+  isTransient = false
   readonly #c: SharedMapComponents
   readonly #early: EarlyWrites
   readonly #watches = new Set<Pick<MapWatcher<unknown>, 'push' | 'close' | 'fail'>>()
@@ -68,6 +70,8 @@ export class SharedMap {
   readonly #made: Progress = { version: 0, writes: 0, time: 0 }
   readonly #offered: Progress[] = []
   #shared: Progress
+  /** The number of local writes that some peer has had, whether or not it has confirmed them. */
+  #shown = 0
 
   constructor(id: string, components: SharedMapComponents) {
     this.id = id
@@ -79,6 +83,10 @@ export class SharedMap {
     })
     this.replica = new MapReplica(id, this.state, components.random, (cell) => this.#rescue(cell))
     this.#early = new EarlyWrites(this.state)
+  }
+
+  get name(): string {
+    return mapName(this.id)
   }
 
   get isOpen(): boolean {
@@ -103,12 +111,12 @@ export class SharedMap {
 
   overfull(): MeshError {
     const limit = `${MAX_KEYS} keys or ${MAX_MAP_BYTES} bytes`
-    return new MeshError('ERR_LIMIT', `Concurrent writes have put map "${this.id}" far over ${limit}. Delete keys.`)
+    return new MeshError('ERR_LIMIT', `Concurrent writes have put map "${this.name}" far over ${limit}. Delete keys.`)
   }
 
   /** Deletes if `value` is undefined, returning false if the key was absent. Throws `ERR_STOPPED` or `ERR_LIMIT`. */
   write(key: string, value: Uint8Array | undefined, opening: Opening = this.opening): boolean {
-    if (!opening.isOpen) throw new MeshError('ERR_STOPPED', `Map "${this.id}" is closed.`)
+    if (!opening.isOpen) throw new MeshError('ERR_STOPPED', `Map "${this.name}" is closed.`)
     const time = Math.floor(this.#c.now())
     const { isReady } = this.replica
     if (value !== undefined) this.#checkCapacity(key, value)
@@ -158,7 +166,7 @@ export class SharedMap {
     const more = value.length - (before?.value.length ?? -key.length)
     if (hasCapacity && (before !== undefined || size < MAX_KEYS) && bytes + more <= MAX_MAP_BYTES) return
     const text = `${size} of ${MAX_KEYS} keys and ${bytes} of ${MAX_MAP_BYTES} bytes`
-    throw new MeshError('ERR_LIMIT', `Map "${this.id}" is full: it has ${text}.`)
+    throw new MeshError('ERR_LIMIT', `Map "${this.name}" is full: it has ${text}.`)
   }
 
   /** Repeats a write of this node that no peer has had, under an ID above the floor. It keeps its time. */
@@ -229,6 +237,16 @@ export class SharedMap {
     return this.#store?.isWorking ? this.#early.deletions : this.unconfirmed
   }
 
+  /** The number of unsafe writes that no other node has ever had. */
+  get unseen(): number {
+    return Math.min(this.unsafe, this.#made.writes - this.#shown + this.#early.deletions)
+  }
+
+  /** Records that a peer has had the writes so far. A replica that ends confirms nothing. */
+  markSeen(): void {
+    this.#shown = this.#made.writes
+  }
+
   /** Returns the local changes since the previous call. */
   takeUnsent(): MapChange[] {
     const changes = [...this.#unsent.values()]
@@ -244,6 +262,9 @@ export class SharedMap {
   handle(input: ReplicaInput): ReplicaEffect[] {
     const effects: ReplicaEffect[] = []
     this.replica.handle(input, 0, effects)
+    const isEqual =
+      input.kind === 'receive' && input.message.kind === 'map-compare' && input.message.sum === this.state.sum
+    if (isEqual || effects.some(isWholeAnswer)) this.markSeen()
     const offered = this.#offered
     if (this.#made.writes > (offered.at(-1) ?? this.#shared).writes) offered.push({ ...this.#made })
     if (offered.length > MAX_OFFERED) offered.shift()
@@ -301,4 +322,13 @@ export class SharedMap {
     if (!this.isLoaded || this.#loading !== undefined) await (this.#loading ?? this.load())
     if (this.isStored) await this.#store!.save(this.#shared.time)
   }
+}
+
+function isWholeAnswer(effect: ReplicaEffect): boolean {
+  return effect.kind === 'send' && effect.message.kind === 'map-census' && effect.message.extent === 'whole'
+}
+
+/** Strips the kind prefix from a map's ID. */
+export function mapName(id: string): string {
+  return id.slice(id.indexOf('/') + 1)
 }

@@ -3,6 +3,7 @@
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links, WindowSizing } from '../links/types.ts'
+import type { StoredCopies } from '../membership/stored-copies.ts'
 import type { Membership } from '../membership/types.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
 import type { Store } from '../storage/types.ts'
@@ -13,6 +14,7 @@ export interface GossipComponents {
   links: Links & Pick<WindowSizing, 'roundTripTo'>
   broadcast: Broadcast
   membership: Membership
+  copies: StoredCopies
   /** The overlay's neighbours, which map rounds prefer to other connected peers. */
   neighbours: () => readonly string[]
   clock: Clock
@@ -86,8 +88,9 @@ export interface Replicated {
   readonly name: string
   /**
    * Resolves once the node has joined the mesh and has the whole map, or knows that no other node holds it. Reads and
-   * writes are allowed earlier. Rejects with `ERR_NOT_JOINED`, with `ERR_TIMEOUT` if no replica answers, or with
-   * `ERR_STORAGE`, `ERR_LIMIT` or `ERR_STOPPED`. The node keeps trying, so read `ready` again to wait again.
+   * writes are allowed earlier. Rejects with `ERR_NOT_JOINED`, with `ERR_TIMEOUT` if no replica answers or the only node
+   * that stores the map is away, or with `ERR_STORAGE`, `ERR_LIMIT` or `ERR_STOPPED`. The node keeps trying, so read
+   * `ready` again to wait again.
    */
   readonly ready: Promise<void>
   readonly size: number
@@ -166,7 +169,8 @@ export interface MapOptions {
   kind?: MapKind | undefined
   /**
    * Stores the local replica on disk, so that it survives restarts. Default true if the node has a `dataDir`. Without
-   * one, `true` throws `ERR_NO_DATA_DIR`.
+   * one, `true` throws `ERR_NO_DATA_DIR`. An explicit `false` also lets a map that no other node holds end with this
+   * node. Otherwise `stop()` counts its writes as abandoned.
    */
   durable?: boolean | undefined
 }

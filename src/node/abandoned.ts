@@ -16,7 +16,10 @@ const KINDS = {
   deadLetters: ['dead letter', 'Replay or drop dead letters first, or give the node a dataDir.'],
   tasks: ['gateway task', `${WAIT_LONGER}, or set a2a.tasks and mcp.tasks to 'replicated'.`],
   rumours: ['rumour', 'Stop while a peer is reachable, or spread the rumours again.'],
-  mapWrites: ['map write', 'Stop while a peer is reachable, or give the node a dataDir.'],
+  mapWrites: [
+    'map write',
+    'Stop while a reachable peer has the map open, or give the node a dataDir. Open a map with `durable: false` if it may end with this node.'
+  ],
   rateLimitKeys: ['rate-limit key', `${WAIT_LONGER}, or give the node a dataDir.`]
 } as const satisfies Record<string, readonly [noun: string, remedy: string]>
 

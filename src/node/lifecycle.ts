@@ -54,6 +54,7 @@ export class Lifecycle {
     await services.jobs.load()
     await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
     services.gossip.maps.start()
+    services.rates.start()
     await services.datagrams?.start()
     await services.host.start()
     if (services.enrolment !== undefined) await services.enrolment.join()

@@ -37,6 +37,7 @@ import type { LinkTable } from '../links/link-table.ts'
 import { reportAbsences } from '../membership/absences.ts'
 import { createMembership } from '../membership/create.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
+import { StoredCopies } from '../membership/stored-copies.ts'
 import type { RequestResponse } from '../messaging/calls/request-response.ts'
 import { createMessageBuilder } from '../messaging/create.ts'
 import type { MessageBuilder } from '../messaging/outgoing/message-builder.ts'
@@ -276,8 +277,9 @@ export class Services {
     this.sealing = sealed.sealing
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers
-    this.gossip = createGossip(config, { ...networkTier, neighbours: () => this.overlay.neighbours })
-    this.rates = new RateLimitDriver(networkTier)
+    const copies = new StoredCopies(membership, clock)
+    this.gossip = createGossip(config, { ...networkTier, copies, neighbours: () => this.overlay.neighbours })
+    this.rates = new RateLimitDriver({ ...networkTier, copies })
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({
       ...deliveryTier,

@@ -7,6 +7,7 @@ import type { RateEntry, RateMessage } from '../../protocols/rate-limits/message
 import type { Clock } from '../base/ports.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
+import type { StoredCopies } from '../membership/stored-copies.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { Store } from '../storage/types.ts'
@@ -19,6 +20,7 @@ export interface RateLimitDriverComponents {
   clock: Clock
   links: Links
   membership: Membership
+  copies: StoredCopies
   store: () => Store
   authority: Pick<Authorizer, 'policy' | 'checkHost' | 'refusalOfHost' | 'refusalOfOwn' | 'onChange'>
   emit: (event: RateLimitEvent) => void
@@ -48,6 +50,11 @@ export class RateLimitDriver implements LinkHandler {
     })
   }
 
+  /** Announces the stored limits, so that no peer starts one afresh before this node's program has created it. */
+  start(): void {
+    for (const [id, expiry] of this.#stored.expiries()) this.#components.copies.holdUntil(ENTRY_PREFIX + id, expiry)
+  }
+
   create(definition: Omit<RateLimit, 'ready'>): RateLimit {
     const { id, distributed } = definition
     const known = this.#limits.get(id)
@@ -59,9 +66,13 @@ export class RateLimitDriver implements LinkHandler {
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${MAX_LIMITS} rate limits.`)
     const refusal = distributed ? this.#components.authority.refusalOfOwn('limit', id) : undefined
     if (refusal !== undefined) throw refusal
-    const { clock, membership, emit } = this.#components
+    const { clock, membership, copies, emit } = this.#components
     const send = (to: string, message: RateMessage): void => this.#send(to, message)
-    const limit = new RateLimiter({ clock, membership, emit, send, stored: this.#stored }, definition)
+    const isServed = (): boolean =>
+      this.#entries(id)
+        .values()
+        .some((entry) => entry?.informed)
+    const limit = new RateLimiter({ clock, membership, copies, emit, send, isServed, stored: this.#stored }, definition)
     this.#limits.set(id, limit)
     limit.start(() => this.#sync(limit, this.#entries(id)))
     return asRateLimit(limit)
@@ -89,6 +100,7 @@ export class RateLimitDriver implements LinkHandler {
     this.#limits.delete(id)
     limit.close(unknownLimit(id))
     this.#stored.delete(id)
+    this.#components.copies.release(ENTRY_PREFIX + id)
     return true
   }
 

@@ -1,14 +1,17 @@
 /** Drives one rate limit: connects its state machine to timers, the store and `acquire()` promises. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
 import { ENTRY_PREFIX } from '../../protocols/rate-limits/constants.ts'
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
 import { aborted, withDeadline } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
+import { holderAway, type StoredCopies } from '../membership/stored-copies.ts'
 import type { Membership } from '../membership/types.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
+import { fillTimeOf, refillTimeOf } from './core/quotas.ts'
 import type { StoredBuckets } from './stored-buckets.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
@@ -16,6 +19,9 @@ export interface RateLimiterComponents {
   clock: Clock
   membership: Membership
   stored: StoredBuckets
+  copies: StoredCopies
+  /** Whether another live participant has the buckets. */
+  isServed: () => boolean
   send: (to: string, message: RateMessage) => void
   emit: (event: RateLimitEvent) => void
 }
@@ -42,6 +48,11 @@ const BOUNDS = {
 const ANSWER_TIMEOUT_MS = 30_000
 /** How long a participant that stops looks for a successor whose entry is still on its way. */
 const SUCCESSOR_MS = 1_000
+/** A changed bucket is stored after this long. */
+const STORE_DELAY_MS = 1_000
+/** How long a call without a timeout waits for the node that stores the limit, and how often that is checked. */
+const HOLDER_WAIT_MS = 15_000
+const HOLDER_POLL_MS = 250
 
 export class RateLimiter {
   readonly definition: Definition
@@ -54,6 +65,8 @@ export class RateLimiter {
   #ticket = 0
   /** Undefined until it is asked for, and after it has become outdated. */
   #ready: PromiseWithResolvers<void> | undefined
+  /** Orders `#ready` among the waiting calls. */
+  #readyTicket = 0
   /** The reason for which new calls are rejected. */
   #refusal: Error | undefined
   /** The condition that `drain` waits for. */
@@ -64,6 +77,9 @@ export class RateLimiter {
   #attempts = 0
   #saving: Promise<void> | undefined
   #hasSaveFailed = false
+  /** Set from a change of a bucket until that is stored. */
+  #storeTimer: Timer | undefined
+  #holderTimer: Timer | undefined
 
   constructor(components: RateLimiterComponents, definition: Definition) {
     this.#components = components
@@ -88,13 +104,14 @@ export class RateLimiter {
     return this.definition.distributed && this.#isRestored && !this.#closing.signal.aborted
   }
 
-  /** After it has rejected with `ERR_NOT_JOINED`, the next read waits anew. */
+  /** After it has rejected with `ERR_NOT_JOINED` or `ERR_TIMEOUT`, the next read waits anew. */
   get ready(): Promise<void> {
     if (this.#ready !== undefined) return this.#ready.promise
     const ready = Promise.withResolvers<void>()
     // Awaiting it is optional.
     ready.promise.catch(() => {})
     this.#ready = ready
+    this.#readyTicket = ++this.#ticket
     if (this.#refusal !== undefined) ready.reject(this.#refusal)
     else if (this.#machine.isReady) ready.resolve()
     else {
@@ -120,6 +137,9 @@ export class RateLimiter {
     const begin = (): void => {
       if (this.#closing.signal.aborted) return
       this.#isRestored = true
+      // A bucket that fills within the delay would be stored in vain.
+      if (this.#components.stored.isDurable && fillTimeOf(this.definition) > STORE_DELAY_MS)
+        this.#machine.table.changed = new Set()
       if (!this.definition.distributed) this.handle({ kind: 'settle' })
       else {
         share()
@@ -150,10 +170,47 @@ export class RateLimiter {
       this.#hasJoined = true
       this.checkJoined()
       await membership.announced(this.#announce(), { signal })
-      if (attempt === this.#attempts) this.handle({ kind: 'settle' })
+      this.#settleUnlessHeld(attempt, [])
     } catch {
       // The limit was removed, or the node has stopped.
     }
+  }
+
+  /**
+   * A node that settles without the buckets would start the limit afresh, so it waits while another node only stores them.
+   * `tickets` has the latest ticket at each earlier check, which tells how long the calls have waited.
+   */
+  #settleUnlessHeld(attempt: number, tickets: number[]): void {
+    if (attempt !== this.#attempts || this.#closing.signal.aborted) return
+    const holder = this.#awaitedHolder()
+    if (holder === undefined) {
+      this.handle({ kind: 'settle' })
+      return
+    }
+    if (tickets.push(this.#ticket) > HOLDER_WAIT_MS / HOLDER_POLL_MS) this.#failUpTo(tickets.shift()!, holder)
+    this.#holderTimer?.cancel()
+    this.#holderTimer = this.#components.clock.after(HOLDER_POLL_MS, () => this.#settleUnlessHeld(attempt, tickets))
+  }
+
+  #awaitedHolder(): CopyHolder | undefined {
+    if (!this.isShared || this.#machine.table.hasHistory) return undefined
+    const holder = this.#components.copies.holderOf(ENTRY_PREFIX + this.definition.id)
+    return holder === undefined || this.#components.isServed() ? undefined : holder
+  }
+
+  #holderAway(holder: CopyHolder): MeshError {
+    return holderAway(`rate limit "${this.definition.id}"`, holder)
+  }
+
+  #failUpTo(last: number, holder: CopyHolder): void {
+    const error = this.#holderAway(holder)
+    for (const [ticket, { options }] of this.#waiting) {
+      if (ticket > last) break
+      if (options.timeout === undefined) this.#giveUp(ticket, error)
+    }
+    if (this.#readyTicket > last) return
+    this.#ready?.reject(error)
+    this.#ready = undefined
   }
 
   #unsettle(since: number): void {
@@ -183,7 +240,8 @@ export class RateLimiter {
   /** Returns the version of the entry. */
   #announce(changes?: Partial<RateEntry>): number {
     this.#closing.signal.throwIfAborted()
-    const fields = Object.entries({ ...this.#entry, ...changes }).filter(([, value]) => value !== undefined)
+    const informed = this.#machine.table.hasHistory || undefined
+    const fields = Object.entries({ ...this.#entry, informed, ...changes }).filter(([, value]) => value !== undefined)
     this.#entry = Object.fromEntries(fields) as unknown as RateEntry
     return this.#components.membership.set(ENTRY_PREFIX + this.definition.id, this.#entry)
   }
@@ -202,7 +260,10 @@ export class RateLimiter {
     this.#whenJoined(options.timeout)?.catch((error: Error) => this.#giveUp(ticket, error))
     if (timeout < Number.POSITIVE_INFINITY) {
       const text = `Timed out after ${timeout} ms waiting for rate-limit tokens.`
-      const late = (): void => this.#giveUp(ticket, new MeshError('ERR_TIMEOUT', text))
+      const late = (): void => {
+        const holder = this.#awaitedHolder()
+        this.#giveUp(ticket, holder === undefined ? new MeshError('ERR_TIMEOUT', text) : this.#holderAway(holder))
+      }
       waiting.timer = this.#components.clock.after(timeout, late)
     }
     if (signal !== undefined) {
@@ -217,9 +278,34 @@ export class RateLimiter {
     const effects: LeaseEffect[] = []
     this.#machine.handle(input, this.#components.clock.monotonic(), effects)
     for (const effect of effects) this.#apply(effect)
+    const { table } = this.#machine
+    if (!this.#entry.informed && this.isShared && table.hasHistory) this.#announce()
+    if (this.#storeTimer === undefined && table.changed?.size) this.#storeSoon()
     if (this.#machine.isReady) this.#ready?.resolve()
     if (this.#awaited?.isMet()) this.#awaited.resolve()
     this.#wakeup.arm()
+  }
+
+  #storeSoon(): void {
+    const { clock, copies } = this.#components
+    // A node that fails may go on granting behind a partition, so its buckets count as empty at that time.
+    if (this.isShared && this.#refusal === undefined)
+      copies.hold(ENTRY_PREFIX + this.definition.id, fillTimeOf(this.#machine.table.quota))
+    this.#storeTimer = clock.after(STORE_DELAY_MS, () => void this.#storeChanged())
+  }
+
+  async #storeChanged(): Promise<void> {
+    // This brings the table up to the present.
+    this.handle({ kind: 'tick' })
+    const { table } = this.#machine
+    const changed = table.changed!
+    const keys = [...changed]
+    changed.clear()
+    await this.#components.stored.update(this.definition, table, keys).catch(() => {
+      for (const key of keys) changed.add(key)
+    })
+    this.#storeTimer = undefined
+    if (changed.size > 0 && !this.#closing.signal.aborted) this.#storeSoon()
   }
 
   #apply(effect: LeaseEffect): void {
@@ -273,12 +359,19 @@ export class RateLimiter {
 
   /** Answers the calls that do not wait, hands the buckets over, closes the limit and stores it. Never rejects. */
   async drain(stopped: MeshError): Promise<void> {
-    const { membership, clock } = this.#components
+    const { membership, clock, copies, stored } = this.#components
+    const { table } = this.#machine
     this.#refusal ??= stopped
-    for (const [ticket, { options }] of this.#waiting) if (options.wait) this.#giveUp(ticket, stopped)
+    const isHeldElsewhere = this.#awaitedHolder() !== undefined
+    for (const [ticket, { options }] of this.#waiting)
+      if (options.wait || isHeldElsewhere) this.#giveUp(ticket, stopped)
     await this.#until(() => this.#waiting.size === 0)
-    if (this.isShared && this.#machine.table.size > 0)
+    if (this.isShared && table.size > 0) {
+      this.handle({ kind: 'tick' })
+      const fullAt = clock.now() + refillTimeOf(table.buckets(), table.quota)
+      if (stored.isDurable) copies.holdUntil(ENTRY_PREFIX + this.definition.id, fullAt)
       await withDeadline(membership.announced(this.#announce()), clock, { timeout: SUCCESSOR_MS }).catch(() => {})
+    }
     this.handle({ kind: 'leave' })
     await this.#until(() => this.#machine.isHandedOver)
     this.close(stopped)
@@ -293,7 +386,7 @@ export class RateLimiter {
   /** Stores the buckets of a closed limit, once. Never rejects. */
   save(): Promise<void> | undefined {
     if (!this.#isRestored) return undefined
-    this.#saving ??= this.#components.stored.write(this.definition.id, this.#machine.table).catch(() => {
+    this.#saving ??= this.#components.stored.write(this.definition, this.#machine.table).catch(() => {
       this.#hasSaveFailed = true
     })
     return this.#saving
@@ -310,6 +403,8 @@ export class RateLimiter {
     this.#machine.handle({ kind: 'leave' }, this.#components.clock.monotonic(), [])
     this.#closing.abort()
     this.#wakeup.stop()
+    this.#storeTimer?.cancel()
+    this.#holderTimer?.cancel()
     this.#awaited?.resolve()
     if (isShared) this.#components.membership.delete(ENTRY_PREFIX + this.definition.id)
   }

@@ -1,4 +1,4 @@
-/** Keeps the buckets of rate limits in the node's store from a stop to the next start. */
+/** Keeps the buckets of rate limits in the node's store. */
 
 import { codecOf } from '../../protocols/envelope/control/field-codecs.ts'
 import * as f from '../../protocols/envelope/control/fields.ts'
@@ -7,10 +7,16 @@ import type { Clock } from '../base/ports.ts'
 import type { Store } from '../storage/types.ts'
 import { fillTimeOf } from './core/quotas.ts'
 
-/** A record's key is `rate-limits/<id>/<expiry>.<page>`. By the expiry, all of its buckets are full again. */
+/**
+ * A record's key is `rate-limits/<id>/<expiry>.<page>`. By the expiry, all of its buckets are full again. The page of a
+ * distributed limit ends in `SHARED`, so that a starting node can announce the limit without reading it.
+ */
 const PREFIX = 'rate-limits/'
+const SHARED = 's'
 const FORMAT = 1
 const BUCKETS_PER_RECORD = 2_000
+/** An update copies at least this many buckets, so that a small table has one record. */
+const MIN_COPIED = 16
 
 export const BUCKETS_RECORD = codecOf(
   'record of rate-limit buckets',
@@ -29,12 +35,28 @@ export interface Restored {
   age: number
 }
 
+interface Limit {
+  readonly id: string
+  readonly distributed: boolean
+}
+
+interface Table {
+  readonly quota: Quota
+  readonly rest: number
+  used(key: string): number
+  buckets(): Generator<Bucket, undefined>
+}
+
 /** Records stay after a start. They never overstate a key's use, so they are still worth merging after a crash. */
 export class StoredBuckets {
   readonly #store: () => Store
   readonly #clock: Clock
   /** The keys of the records, by limit. */
   #records: Map<string, string[]> | undefined
+  /** For each limit, the rest of the current pass over its table, and the records from before the pass. */
+  readonly #passes = new Map<string, { buckets: Iterator<Bucket, undefined>; older: readonly string[] }>()
+  /** Above the page of every record, so that no key is used twice. */
+  #page = 0
 
   constructor(store: () => Store, clock: Clock) {
     this.#store = store
@@ -59,31 +81,79 @@ export class StoredBuckets {
     }
   }
 
-  /** Replaces the limit's records. All writes are submitted before it returns, so closing the store completes them. */
-  async write(id: string, table: { quota: Quota; rest: number; buckets(): Iterable<Bucket> }): Promise<void> {
+  /** For each distributed limit, the time by which all its buckets are full, in ms since the Unix epoch. */
+  *expiries(): Iterable<[id: string, expiry: number]> {
     if (!this.isDurable) return
+    for (const [id, keys] of this.#list()) {
+      const expiry = keys.reduce((latest, key) => (key.endsWith(SHARED) ? Math.max(latest, expiryOf(key)) : latest), 0)
+      if (expiry > 0) yield [id, expiry]
+    }
+  }
+
+  /** Replaces the limit's records. All writes are submitted before it returns, so closing the store completes them. */
+  async write(limit: Limit, table: Table): Promise<void> {
+    const { id } = limit
+    if (!this.isDurable) return
+    this.#passes.delete(id)
+    await this.#add(limit, table, [...table.buckets()], this.#list().get(id)?.slice() ?? [])
+  }
+
+  /**
+   * Adds the buckets of the changed keys. Each call also copies some others, in a pass over the table. At the end of a
+   * pass the records from before it are deleted, so the records stay in proportion to the table, and no call writes all.
+   */
+  async update(limit: Limit, table: Table, changed: readonly string[]): Promise<void> {
+    const { id } = limit
+    const pass = this.#passes.get(id) ?? { buckets: table.buckets(), older: this.#list().get(id)?.slice() ?? [] }
+    const buckets = new Map(changed.map((key) => [key, table.used(key)]))
+    let isComplete = false
+    for (let left = Math.max(MIN_COPIED, 2 * changed.length); left > 0 && !isComplete; left--) {
+      const next = pass.buckets.next()
+      if (next.done) isComplete = true
+      else buckets.set(...next.value)
+    }
+    if (isComplete) this.#passes.delete(id)
+    else this.#passes.set(id, pass)
+    try {
+      await this.#add(limit, table, [...buckets], isComplete ? pass.older : [])
+    } catch (error) {
+      // The pass has a gap now.
+      this.#passes.delete(id)
+      throw error
+    }
+  }
+
+  async #add(
+    { id, distributed }: Limit,
+    { quota, rest }: Table,
+    all: readonly Bucket[],
+    replaced: readonly string[]
+  ): Promise<void> {
     const store = this.#store()
+    const records = this.#list()
     const savedAt = Math.floor(this.#clock.now())
-    const expiry = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(savedAt + fillTimeOf(table.quota)))
-    const all = [...table.buckets()]
-    const keys: string[] = []
     const writes: Promise<void>[] = []
+    const keys = records.get(id) ?? []
     for (let at = 0; at < all.length; at += BUCKETS_PER_RECORD) {
       const buckets = all.slice(at, at + BUCKETS_PER_RECORD)
-      const key = `${PREFIX}${id}/${expiry}.${keys.length}`
+      const expiry = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(savedAt + fillTimeOf(quota)))
+      const key = `${PREFIX}${id}/${expiry}.${this.#page++}${distributed ? SHARED : ''}`
+      records.set(id, keys)
       keys.push(key)
-      const value = BUCKETS_RECORD.encode({ format: FORMAT, savedAt, rest: table.rest, buckets })
-      writes.push(store.write([{ key, value }]))
+      writes.push(store.write([{ key, value: BUCKETS_RECORD.encode({ format: FORMAT, savedAt, rest, buckets }) }]))
     }
     // The store fails this write if an earlier one fails, so the old records go only once the new ones are safe.
-    const old = new Set(this.#list().get(id))
-    for (const key of keys) old.delete(key)
-    if (old.size > 0) writes.push(store.write([...old].map((key) => ({ key, value: undefined }))))
-    this.#list().set(id, keys)
+    if (replaced.length > 0) writes.push(store.write(replaced.map((key) => ({ key, value: undefined }))))
     await Promise.all(writes)
+    if (replaced.length === 0) return
+    const gone = new Set(replaced)
+    const left = records.get(id)?.filter((key) => !gone.has(key)) ?? []
+    if (left.length > 0) records.set(id, left)
+    else records.delete(id)
   }
 
   delete(id: string): void {
+    this.#passes.delete(id)
     if (!this.has(id)) return
     this.#delete(this.#list().get(id)!)
     this.#list().delete(id)
@@ -93,11 +163,12 @@ export class StoredBuckets {
   #list(): Map<string, string[]> {
     if (this.#records !== undefined) return this.#records
     const now = this.#clock.now()
-    const isExpired = (key: string): boolean => Number.parseInt(key.slice(key.lastIndexOf('/') + 1), 10) < now
     const { expired = [], current = [] } = Object.groupBy(this.#store().keys(PREFIX), (key) =>
-      isExpired(key) ? 'expired' : 'current'
+      expiryOf(key) < now ? 'expired' : 'current'
     )
     this.#delete(expired)
+    for (const key of current)
+      this.#page = Math.max(this.#page, Number.parseInt(key.slice(key.lastIndexOf('.') + 1), 10) + 1)
     this.#records = Map.groupBy(current, (key) => key.slice(PREFIX.length, key.lastIndexOf('/')))
     return this.#records
   }
@@ -105,4 +176,8 @@ export class StoredBuckets {
   #delete(keys: readonly string[]): void {
     if (keys.length > 0) this.#store().writeLater(keys.map((key) => ({ key, value: undefined })))
   }
+}
+
+function expiryOf(key: string): number {
+  return Number.parseInt(key.slice(key.lastIndexOf('/') + 1), 10)
 }

@@ -18,7 +18,8 @@ export interface RateLimit
   readonly id: string
   /**
    * Resolves once `acquire()` answers from the limit's true state. Rejects with `ERR_STOPPED`, `ERR_NO_SUCH_BUCKET` if it
-   * is removed first, or `ERR_NOT_JOINED` for a distributed limit. After that, reading it again waits anew.
+   * is removed first, or for a distributed limit with `ERR_NOT_JOINED`, or `ERR_TIMEOUT` while the only node that stores
+   * it is away. After those two, reading it again waits anew.
    */
   readonly ready: Promise<void>
 }

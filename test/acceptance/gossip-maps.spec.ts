@@ -15,6 +15,38 @@ describe('gossip maps of short programs', () => {
     assert.deepEqual([prices.size, prices.has('obsolete')], [3_000, false])
   })
 
+  it('fail to stop if no other node has opened the map', async () => {
+    await using server = await createNode()
+    const script = await createNode({ bootstrap: server.multiaddrs })
+    const prices = script.gossip.map('prices')
+    await prices.ready
+    prices.set('item', 1)
+    await assert.rejects(script.stop(), { code: 'ERR_ABANDONED', details: { mapWrites: 1 } })
+  })
+
+  it('wait for the only node that stores a map and a rate limit', async () => {
+    const quota = { capacity: 3, refillRate: 3 / 86_400, distributed: true }
+    await using folder = await temporaryFolder()
+    await using seed = await createNode()
+    const options = { dataDir: folder.path, bootstrap: seed.multiaddrs, name: 'office' }
+    const first = await createNode(options)
+    await first.gossip.map('flags').ready
+    first.gossip.map('flags').set('model', 'large')
+    first.rateLimits.create('daily', quota)
+    await first.rateLimits.acquire('daily', 3)
+    await first.stop()
+
+    await using script = await createNode({ bootstrap: seed.multiaddrs })
+    const flags = script.gossip.map('flags')
+    const model = flags.ready.then(() => flags.get('model'))
+    await script.ready()
+    script.rateLimits.create('daily', quota)
+    await assert.rejects(script.rateLimits.acquire('daily', 1, { timeout: 500 }), { message: /Node "office"/ })
+    await using second = await createNode(options)
+    second.rateLimits.create('daily', quota)
+    assert.deepEqual([await model, (await script.rateLimits.acquire('daily')).granted], ['large', false])
+  })
+
   it('read what a restarted node has stored by default', async () => {
     await using folder = await temporaryFolder()
     const first = await createNode({ dataDir: folder.path })

@@ -10,6 +10,7 @@ import { GossipDriver } from '../../src/gossip/gossip.ts'
 import { GossipSender, type OutgoingGossip } from '../../src/gossip/sender.ts'
 import type { GossipComponents, GossipEvent } from '../../src/gossip/types.ts'
 import type { Links } from '../../src/links/types.ts'
+import { StoredCopies } from '../../src/membership/stored-copies.ts'
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 import { codec, createTestMesh, message, type TestMesh, type TestNode } from '../pubsub/mesh.ts'
 
@@ -43,6 +44,7 @@ describe('the gossip of a node', () => {
         links,
         broadcast,
         membership,
+        copies: new StoredCopies(membership, place.clock),
         clock: place.clock,
         rng: place.rng,
         codec,

@@ -3,6 +3,7 @@
 import { multiaddr } from '@multiformats/multiaddr'
 import { newestHostRecord } from '../../../protocols/directory/host-record.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { readAbsentEntry, readStoredEntry } from '../../../protocols/overlay/stored-copies.ts'
 import { parsePipelineStats, parseProcessReply } from '../../../protocols/pipeline/messages.ts'
 import { readRateEntry } from '../../../protocols/rate-limits/codec.ts'
 import { decodeCommand, encodeCommand } from '../../../src/consensus/core/state/command.ts'
@@ -62,8 +63,11 @@ export const structures: readonly Target[] = [
     burst: 20,
     life: 1,
     since: 7,
-    reserved: 0.25
+    reserved: 0.25,
+    informed: true
   }),
+  structure('overlay stored copy', readStoredEntry, { keep: 1_000, until: 7 }),
+  structure('overlay absent holder', readAbsentEntry, { peer: 'peer', name: 'office', until: 7 }),
   structure('publish-subscribe interest', readInterest, {
     pattern: 'news.*',
     delivery: 'at-least-once',

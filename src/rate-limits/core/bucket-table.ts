@@ -29,6 +29,8 @@ export class BucketTable {
   #isRestored = false
   /** Whether the table holds the limit's history, because this node has founded the limit or has a full copy. */
   isInformed = false
+  /** If the driver sets it, it collects the keys whose buckets have lost tokens. */
+  changed: Set<string> | undefined
 
   constructor(quota: Quota, maxKeys: number, now: number) {
     this.#quota = quota
@@ -42,6 +44,11 @@ export class BucketTable {
 
   get quota(): Quota {
     return this.#quota
+  }
+
+  /** Whether the table is informed, or has been restored from the disk. */
+  get hasHistory(): boolean {
+    return this.isInformed || this.#isRestored
   }
 
   /** The tokens that the bucket of an unused key lacks. */
@@ -141,6 +148,7 @@ export class BucketTable {
   #set(key: string, mark: number): void {
     const { size } = this.#marks
     this.#marks.set(key, mark)
+    this.changed?.add(key)
     if (this.#marks.size > size) this.#evict()
   }
 

@@ -57,7 +57,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     return this.#state.participants.isAlone
   }
 
-  get table(): Pick<BucketTable, 'size' | 'rest' | 'quota' | 'buckets'> {
+  get table(): Pick<BucketTable, 'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'changed'> {
     return this.#state.table
   }
 

@@ -1,7 +1,7 @@
 /** Compares the quotas that nodes declare for one rate limit, and derives its timers from them. */
 
 import { TERM } from '../../../protocols/rate-limits/constants.ts'
-import type { Quota } from '../../../protocols/rate-limits/messages.ts'
+import type { Bucket, Quota } from '../../../protocols/rate-limits/messages.ts'
 
 const MAX_TERM_MS = 60_000
 const MAX_PATIENCE_MS = 5_000
@@ -25,6 +25,13 @@ export function lowerQuota(a: Quota, b: Quota): Quota {
 /** The time in which an empty bucket fills, in ms. */
 export function fillTimeOf(quota: Quota): number {
   return (sizeOf(quota) / quota.refillRate) * 1_000
+}
+
+/** The time until all the buckets are full, in ms. */
+export function refillTimeOf(buckets: Iterable<Bucket>, { refillRate }: Quota): number {
+  let most = 0
+  for (const [, used] of buckets) most = Math.max(most, used)
+  return (most / refillRate) * 1_000
 }
 
 /** How long granted tokens stay valid, in ms. A slow limit's tokens are too scarce to lose to a slow link. */

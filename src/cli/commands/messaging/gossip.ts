@@ -76,13 +76,15 @@ export const gossip: Register = (program, cli) => {
       if (flags.watch && key !== undefined)
         throw new MeshError('ERR_USAGE', '--watch follows the whole map and cannot be used with a key')
       const read = argument === undefined ? undefined : await payload(argument, cli.stdin, flags)
-      await using session = await openSession(cli, flags)
-      if (flags.watch) await watch(cli, flags, session, name)
-      else {
+      let found: unknown
+      // A temporary node fails to stop if no other node has taken its write, so the result is printed afterwards.
+      {
+        await using session = await openSession(cli, flags)
+        if (flags.watch) return await watch(cli, flags, session, name)
         const value = await read?.(session)
-        const found = await session.call('gossipMap', { name, key, value, delete: flags.delete })
-        new Output(cli, flags).value(found, textOf(found as Entry[] | Entry))
+        found = await session.call('gossipMap', { name, key, value, delete: flags.delete })
       }
+      new Output(cli, flags).value(found, textOf(found as Entry[] | Entry))
     })
 }
 

@@ -1,0 +1,28 @@
+/** The membership entries that tell which node stores a gossip map or a rate limit. */
+
+import * as f from '../envelope/control/fields.ts'
+import { MAX_LABEL_BYTES, MAX_PEER_BYTES } from './constants.ts'
+
+/** Both prefixes are followed by the item, which is the key of the map's or the limit's own entry. */
+export const STORED_PREFIX = 'stored/'
+export const ABSENT_PREFIX = 'absent/'
+
+/** How long members remember a stored copy after its node has left or failed, at most, in ms. */
+export const MAX_ABSENCE_MS = 7 * 86_400_000
+
+const STORED = f.map({
+  /** How long the copy matters after its node has left or failed, in ms. Default `MAX_ABSENCE_MS`. */
+  keep: f.optional(f.integer(0, MAX_ABSENCE_MS)),
+  /** The time after which the copy is of no use in any case, in ms since the Unix epoch. */
+  until: f.optional(f.count)
+})
+
+const ABSENT = f.map({ peer: f.name(MAX_PEER_BYTES), name: f.text(MAX_LABEL_BYTES), until: f.count })
+
+export type StoredEntry = f.Infer<typeof STORED>
+/** A node that stores an item, and the time until which its copy matters, in ms since the Unix epoch. */
+export type CopyHolder = f.Infer<typeof ABSENT>
+
+/** These return undefined for an invalid entry. */
+export const readStoredEntry = f.lenient(STORED).decode
+export const readAbsentEntry = f.lenient(ABSENT).decode

@@ -1,0 +1,178 @@
+/** Tracks which node stores a gossip map or a rate limit, also while that node is absent. */
+
+import { MeshError } from '../../protocols/errors.ts'
+import {
+  ABSENT_PREFIX,
+  type CopyHolder,
+  MAX_ABSENCE_MS,
+  readAbsentEntry,
+  readStoredEntry,
+  STORED_PREFIX,
+  type StoredEntry
+} from '../../protocols/overlay/stored-copies.ts'
+import type { Clock } from '../base/ports.ts'
+import type { Member, MembershipEvent } from './core/types.ts'
+import type { Membership } from './types.ts'
+
+/** Enough for all maps and limits of two nodes. Beyond it, the oldest record goes. */
+const MAX_ABSENT = 4_000
+/** Only the members with the lowest peer IDs announce their records, so that a large view does not repeat them. */
+const ANNOUNCERS = 8
+
+/**
+ * A node announces each item that it stores. When the last such node leaves or fails, the members keep a record of it
+ * and announce that, so newcomers learn it with the view. A node without a copy can then tell a new item from one whose
+ * holder is away.
+ *
+ * A record ends when it expires or a live member stores the item. Its expiry is a wall-clock time, so that passing it on
+ * does not extend it. There is no timer: expired records are ignored, and removed at the next change of the members.
+ */
+export class StoredCopies {
+  readonly #membership: Membership
+  readonly #clock: Pick<Clock, 'now'>
+  readonly #own = new Map<string, StoredEntry>()
+  readonly #absent = new Map<string, CopyHolder>()
+  readonly #announced = new Map<string, CopyHolder>()
+
+  constructor(membership: Membership, clock: Pick<Clock, 'now'>) {
+    this.#membership = membership
+    this.#clock = clock
+    membership.subscribe((event) => this.#onMembership(event))
+  }
+
+  /** Announces that this node stores the item. Members wait for it for `keep` ms after it has left or failed. */
+  hold(item: string, keep: number = MAX_ABSENCE_MS): void {
+    this.#hold(item, { keep: Math.min(MAX_ABSENCE_MS, Math.ceil(keep)) })
+  }
+
+  /** Announces a copy that no longer changes, and is of no use after `until`, in ms since the Unix epoch. */
+  holdUntil(item: string, until: number): void {
+    this.#hold(item, { until: Math.ceil(Math.min(until, this.#clock.now() + MAX_ABSENCE_MS)) })
+  }
+
+  #hold(item: string, entry: StoredEntry): void {
+    const known = this.#own.get(item)
+    if (known?.keep === entry.keep && known?.until === entry.until) return
+    if (this.#set(STORED_PREFIX + item, entry)) this.#own.set(item, entry)
+    this.#forget(item)
+  }
+
+  release(item: string): void {
+    if (this.#own.delete(item)) this.#membership.delete(STORED_PREFIX + item)
+  }
+
+  /** Another node, live or absent, whose stored copy of the item still matters. */
+  holderOf(item: string): CopyHolder | undefined {
+    const holder = this.#liveHolderOf(item) ?? this.#absent.get(item)
+    return holder !== undefined && holder.until > this.#clock.now() ? holder : undefined
+  }
+
+  #liveHolderOf(item: string): CopyHolder | undefined {
+    for (const member of this.#membership.members()) {
+      const holder = this.#asHolder(member, item)
+      if (holder !== undefined) return holder
+    }
+    return undefined
+  }
+
+  #asHolder({ record: { peer, name }, entries }: Member, item: string): CopyHolder | undefined {
+    const entry = readStoredEntry(entries.get(STORED_PREFIX + item)?.value)
+    if (entry === undefined) return undefined
+    const now = Math.floor(this.#clock.now())
+    const until = Math.min(now + (entry.keep ?? MAX_ABSENCE_MS), entry.until ?? Number.POSITIVE_INFINITY)
+    return until > now ? { peer, name, until } : undefined
+  }
+
+  #onMembership(event: MembershipEvent): void {
+    if (event.kind === 'entry') {
+      const { key, value } = event.entry
+      if (key.startsWith(STORED_PREFIX)) this.#onStored(event.member, key.slice(STORED_PREFIX.length))
+      else if (key.startsWith(ABSENT_PREFIX)) {
+        const item = key.slice(ABSENT_PREFIX.length)
+        if (this.#remember(item, readAbsentEntry(value)) && this.#isAnnouncer()) this.#announce(item)
+      }
+    } else if (event.kind === 'member-down' || event.kind === 'member-up') {
+      if (event.kind === 'member-down' && event.reason !== 'evicted') this.#onDeparture(event.member)
+      this.#review()
+    }
+  }
+
+  #onStored(member: Member, item: string): void {
+    const absent = this.#absent.get(item)
+    if (absent === undefined) return
+    if (absent.peer === member.record.peer || this.#asHolder(member, item) !== undefined) this.#forget(item)
+  }
+
+  #onDeparture(member: Member): void {
+    for (const key of member.entries.keys()) {
+      if (!key.startsWith(STORED_PREFIX)) continue
+      const item = key.slice(STORED_PREFIX.length)
+      this.#remember(item, this.#asHolder(member, item))
+    }
+  }
+
+  /** Returns true if the record is news. */
+  #remember(item: string, holder: CopyHolder | undefined): boolean {
+    if (holder === undefined || holder.peer === this.#membership.self.peer) return false
+    const now = this.#clock.now()
+    // The margin allows for skew, and keeps a wrong clock from making a record permanent.
+    if (holder.until <= now || holder.until > now + 2 * MAX_ABSENCE_MS) return false
+    const known = this.#absent.get(item)
+    if (known !== undefined && known.until >= holder.until) return false
+    const own = this.#own.get(item)
+    if ((own !== undefined && (own.until ?? Number.POSITIVE_INFINITY) > now) || this.#liveHolderOf(item)) return false
+    this.#absent.set(item, holder)
+    if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!)
+    return true
+  }
+
+  #review(): void {
+    if (this.#absent.size === 0) return
+    const now = this.#clock.now()
+    const isAnnouncer = this.#isAnnouncer()
+    for (const [item, { until }] of this.#absent) {
+      if (until <= now) this.#forget(item)
+      else if (isAnnouncer) this.#announce(item)
+    }
+  }
+
+  #isAnnouncer(): boolean {
+    const self = this.#membership.self.peer
+    const lower = Iterator.from(this.#membership.members()).filter(({ record }) => record.peer < self)
+    return lower.drop(ANNOUNCERS - 1).next().done === true
+  }
+
+  #announce(item: string): void {
+    const holder = this.#absent.get(item)!
+    const announced = this.#announced.get(item)
+    // Members note one departure at slightly different times, which is not worth another update.
+    if (announced?.peer === holder.peer && holder.until - announced.until < 60_000) return
+    if (this.#set(ABSENT_PREFIX + item, holder)) this.#announced.set(item, holder)
+  }
+
+  #forget(item: string): void {
+    this.#absent.delete(item)
+    if (this.#announced.delete(item)) this.#membership.delete(ABSENT_PREFIX + item)
+  }
+
+  /** Returns false if this node has no room for the entry. The callers are timers and listeners, which must not throw. */
+  #set(key: string, value: unknown): boolean {
+    try {
+      this.#membership.set(key, value)
+      return true
+    } catch (error) {
+      if (error instanceof MeshError) return false
+      throw error
+    }
+  }
+}
+
+/** The error of a call that has waited in vain for the only stored copy of `subject`, such as `map "flags"`. */
+export function holderAway(subject: string, { peer, name, until }: CopyHolder): MeshError {
+  const date = new Date(until).toISOString()
+  const text =
+    `Timed out waiting for ${subject}. Node "${name}" (${peer}) stores it, and no running node serves it. ` +
+    'Start that node with its dataDir and its program, and try again. ' +
+    `If its data is gone for good, use another name for the ${subject}, or wait until ${date}, when it starts afresh.`
+  return new MeshError('ERR_TIMEOUT', text, { details: { peers: [peer], until } })
+}

@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import type { GossipMap, MapOptions } from '../../src/index.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
+
+const DAY = 86_400_000
+const IN_MEMORY = { durable: false }
+const AWAY = { code: 'ERR_TIMEOUT', message: /map "flags"\. Node "node-1" .* gone for good/ }
+
+const abandoned = (mapWrites: number): object => ({ code: 'ERR_ABANDONED', details: { mapWrites } })
+
+async function ready(mesh: Mesh, i: number, options: Pick<MapOptions, 'durable'> = {}): Promise<GossipMap<unknown>> {
+  const map = mesh.nodes[i]!.gossip.map<unknown>('flags', options)
+  await map.ready
+  return map
+}
+
+/** Node 1 alone stores the map. */
+async function storingMesh(nodes = 3): Promise<Mesh> {
+  const mesh = await createMesh({ nodes, disks: true })
+  const map = await ready(mesh, 1)
+  map.set('model', 'large')
+  await map.flush()
+  await mesh.advance(15_000)
+  return mesh
+}
+
+describe('a stored map whose only holder is away', () => {
+  for (const how of ['stopped', 'crashed', 'asleep']) {
+    it(`is not ready elsewhere while the holder is ${how}`, async () => {
+      await using mesh = await storingMesh()
+      if (how === 'stopped') await mesh.nodes[1]!.stop()
+      else if (how === 'crashed') mesh.crash(1)
+      else mesh.pause(1)
+      if (how !== 'stopped') await mesh.advance(90_000)
+      await assert.rejects(ready(mesh, 2), AWAY)
+      if (how === 'asleep') mesh.resume(1)
+      else await mesh.restart(1)
+      assert.equal((await ready(mesh, 2)).get('model'), 'large')
+    })
+  }
+
+  it('is remembered through restarts of all other nodes in turn, for 7 days', async () => {
+    await using mesh = await storingMesh()
+    await mesh.nodes[1]!.stop()
+    for (const i of [0, 2]) mesh.shiftClock(i, 6 * DAY)
+    for (const i of [2, 0, 2]) {
+      await mesh.nodes[i]!.stop()
+      await mesh.restart(i)
+      await mesh.advance(10_000)
+    }
+    await assert.rejects(ready(mesh, 2), AWAY)
+    for (const i of [0, 2]) mesh.shiftClock(i, 7 * DAY)
+    assert.equal((await ready(mesh, 2)).size, 0)
+  })
+
+  it('is served by a replica in memory, and awaited once that has ended', async () => {
+    await using mesh = await storingMesh()
+    const first = await ready(mesh, 0, IN_MEMORY)
+    await mesh.nodes[1]!.stop()
+    const second = await ready(mesh, 2, IN_MEMORY)
+    assert.equal(second.get('model'), 'large')
+    for (const map of [first, second]) map.close()
+    await mesh.advance(20_000)
+    await assert.rejects(ready(mesh, 2), AWAY)
+  })
+
+  it('does not hold up a node that restarts with its own copy', async () => {
+    await using mesh = await storingMesh()
+    await ready(mesh, 2)
+    for (const i of [2, 1]) await mesh.nodes[i]!.stop()
+    await mesh.restart(2)
+    assert.equal((await mesh.run(ready(mesh, 2), { limit: 3_000 })).get('model'), 'large')
+  })
+
+  it('fails the flush and the stop of writes that the holder would never get', async () => {
+    await using mesh = await storingMesh(2)
+    const map = await ready(mesh, 0, IN_MEMORY)
+    map.set('early', 1)
+    await mesh.nodes[1]!.stop()
+    await map.flush()
+    map.delete('model')
+    map.set('late', 1)
+    await assert.rejects(map.flush(), AWAY)
+    await assert.rejects(mesh.nodes[0]!.stop(), abandoned(2))
+  })
+})
+
+describe('a map in memory that no other node holds', () => {
+  for (const isClosed of [false, true]) {
+    it(`is abandoned by a stop${isClosed ? ' after close()' : ''}`, async () => {
+      await using mesh = await createMesh({ nodes: 2 })
+      const map = await ready(mesh, 1)
+      for (const key of 'abc') map.set(key, 1)
+      await map.flush()
+      if (isClosed) map.close()
+      await mesh.advance(2_000)
+      await assert.rejects(mesh.nodes[1]!.stop(), abandoned(3))
+    })
+  }
+
+  it('may end with durable: false, or with the whole mesh', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    for (const i of [1, 0]) {
+      const map = await ready(mesh, i, i === 1 ? IN_MEMORY : {})
+      map.set('a', 1)
+      await mesh.nodes[i]!.stop()
+    }
+  })
+
+  it('may end if a replica that has stopped had the writes', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const map = await ready(mesh, 1)
+    map.set('a', 1)
+    await ready(mesh, 2)
+    for (const i of [2, 1]) await mesh.nodes[i]!.stop()
+  })
+})

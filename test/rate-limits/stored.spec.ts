@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import type { Node, RateLimitOptions } from '../../src/index.ts'
+import { BucketTable } from '../../src/rate-limits/core/bucket-table.ts'
+import { StoredBuckets } from '../../src/rate-limits/stored-buckets.ts'
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
+
+const ID = 'daily'
+const DAILY = { capacity: 30, refillRate: 30 / 86_400, distributed: true }
+const AWAY = { code: 'ERR_TIMEOUT', message: /rate limit "daily"\. Node "node-1" .* gone for good/ }
+
+function join(node: Node, options: RateLimitOptions = DAILY): Promise<void> {
+  return node.rateLimits.create(ID, options).ready
+}
+
+async function take(node: Node, most = 200): Promise<number> {
+  let count = 0
+  while (count < most && (await node.rateLimits.acquire(ID)).granted) count++
+  return count
+}
+
+/** Node 1 alone has the limit, and has granted 12 tokens. */
+async function usedMesh(options: RateLimitOptions = DAILY): Promise<Mesh> {
+  const mesh = await createMesh({ nodes: 3, disks: true })
+  await join(mesh.nodes[1]!, options)
+  await take(mesh.nodes[1]!, 12)
+  return mesh
+}
+
+describe('a stored rate limit', () => {
+  for (const distributed of [true, false]) {
+    it(`survives a crash (distributed: ${distributed})`, async () => {
+      await using mesh = await usedMesh({ ...DAILY, distributed })
+      await mesh.advance(1_500)
+      await take(mesh.nodes[1]!, 8)
+      await mesh.advance(1_500)
+      mesh.crash(1)
+      await join(await mesh.restart(1), { ...DAILY, distributed })
+      assert.equal(await take(mesh.nodes[1]!), 10)
+    })
+  }
+
+  for (const how of ['stopped', 'crashed']) {
+    it(`grants nothing elsewhere until its only holder, which has ${how}, creates it again`, async () => {
+      await using mesh = await usedMesh()
+      await mesh.advance(1_500)
+      if (how === 'stopped') await mesh.nodes[1]!.stop()
+      else mesh.crash(1)
+      const others = [mesh.nodes[0]!, mesh.nodes[2]!]
+      await mesh.run(Promise.all(others.map((node) => assert.rejects(join(node), AWAY))))
+      await assert.rejects(others[1]!.rateLimits.acquire(ID, 1, { wait: true }), AWAY)
+      await mesh.restart(1)
+      await mesh.advance(5_000)
+      await assert.rejects(others[1]!.rateLimits.acquire(ID, 1, { timeout: 1_000 }), AWAY)
+      await join(mesh.nodes[1]!)
+      assert.equal(await take(others[1]!), 18)
+    })
+  }
+
+  it('is awaited only until its buckets would be full', async () => {
+    const options = { ...DAILY, refillRate: 2 }
+    await using mesh = await usedMesh(options)
+    await mesh.nodes[1]!.stop()
+    await mesh.run(join(mesh.nodes[2]!, options), { limit: 7_000 })
+  })
+
+  it('is not awaited after remove(), or if it is local', async () => {
+    for (const distributed of [true, false]) {
+      await using mesh = await usedMesh({ ...DAILY, distributed })
+      await mesh.advance(1_500)
+      if (distributed) mesh.nodes[1]!.rateLimits.remove(ID)
+      await mesh.nodes[1]!.stop()
+      await mesh.restart(1)
+      await mesh.advance(2_000)
+      await mesh.run(join(mesh.nodes[2]!), { limit: 1_000 })
+    }
+  })
+
+  it('writes in proportion to the changes, and keeps its records in proportion to the table', async () => {
+    const store = Object.defineProperty(createMemoryStore(), 'durable', { value: true })
+    const open = (): StoredBuckets => new StoredBuckets(() => store, { now: () => 0 } as never)
+    const quota = { ...DAILY, burst: 0 }
+    const [stored, table, restored] = [open(), new BucketTable(quota, 1_000, 0), new BucketTable(quota, 1_000, 0)]
+    for (let i = 0; i < 2_000; i++) {
+      const key = `user-${(i * i) % 401}`
+      table.take(key, 1, 1)
+      await stored.update({ id: ID, distributed: true }, table, [key])
+      assert.ok(store.keys('rate-limits/').length <= 2 * (table.size / 16 + 1))
+    }
+    for await (const { buckets, rest, age } of open().read(ID)) {
+      assert.ok(buckets.length <= 17)
+      restored.restore(buckets, rest, age)
+    }
+    assert.deepEqual(new Map(restored.buckets()), new Map(table.buckets()))
+  })
+})
