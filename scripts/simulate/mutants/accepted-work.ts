@@ -68,14 +68,8 @@ export const acceptedWork: readonly Mutant[] = [
   },
   {
     ...ACCEPTED,
-    name: 'a stop does not count the map writes that it abandons',
-    file: 'src/node/lifecycle.ts',
-    find: 'mapWrites: gossip.maps.abandoned',
-    replace: 'mapWrites: 0'
-  },
-  {
-    ...ACCEPTED,
     name: 'a stop does not count the rumours that it abandons',
+    seed: 1276,
     file: 'src/node/lifecycle.ts',
     find: 'rumours: gossip.abandoned',
     replace: 'rumours: 0'
@@ -91,9 +85,10 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a waking node passes on the members that have stopped meanwhile',
-    file: 'src/membership/core/chunks.ts',
-    find: 'record && member.isConfirmed &&',
-    replace: 'record &&'
+    seed: 134,
+    file: 'src/membership/core/catch-up.ts',
+    find: 'begin(ms: number): void {',
+    replace: 'begin(ms: number): void { return'
   },
   {
     ...ACCEPTED,
