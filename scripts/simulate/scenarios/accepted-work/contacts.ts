@@ -103,7 +103,9 @@ export class Contacts {
   #mayFound(process: Process, circle: ReadonlySet<Process>): boolean {
     if (this.#reached.has(process)) return true
     const { hosts, topology } = this.#plan
-    const former = this.#processes.findLast(({ host, stoppedAt }) => host === process.host && stoppedAt <= process.startedAt)
+    const former = this.#processes.findLast(
+      ({ host, stoppedAt }) => host === process.host && stoppedAt <= process.startedAt
+    )
     const isSeed = hosts[process.host]!.bootstrap.length === 0
     if (circle.size > 1) return isSeed || (process.hasDisk && former !== undefined) || topology === 'mutual'
     // A restarted seed finds the peers that it has stored, and is found by those that list it.

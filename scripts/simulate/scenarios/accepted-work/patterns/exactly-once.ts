@@ -36,7 +36,11 @@ export class ExactlyOnce implements Pattern {
       await ctx.commit([{ type: 'put', key: 'total', value: total }])
       const [earlier, storage] = [this.#commits.get(id), this.#storageOf(process)]
       const details = { id, total, on: process.name, earlier: earlier?.name }
-      program.must(earlier === undefined || this.#mayRepeat(earlier, process), 'an exactly-once message commits once', details)
+      program.must(
+        earlier === undefined || this.#mayRepeat(earlier, process),
+        'an exactly-once message commits once',
+        details
+      )
       program.must(!this.#totals.has(`${storage} ${total}`), 'no commit is lost', details)
       this.#totals.add(`${storage} ${total}`)
       this.#commits.set(id, process)
@@ -73,7 +77,10 @@ export class ExactlyOnce implements Pattern {
     if (this.#storageOf(earlier) === this.#storageOf(later) || earlier.hasDisk) return false
     return (
       program.excuse('last-copy', earlier.isStopping || later.isStopping) ||
-      program.excuse('separate-meshes', earlier.host === later.host && !program.contacts.areTogether(earlier, later, SPREAD_MS))
+      program.excuse(
+        'separate-meshes',
+        earlier.host === later.host && !program.contacts.areTogether(earlier, later, SPREAD_MS)
+      )
     )
   }
 

@@ -68,7 +68,10 @@ export class RateLimits implements Pattern {
     const granted = await this.#acquire(process, 'newcomer', CAPACITY)
     // The share of a process that stopped while its peers slept may still be withheld.
     const hasSlept = program.processes.some(({ sleeps }) => sleeps.length > 0)
-    program.must(granted >= (hasSlept ? CAPACITY / 2 : CAPACITY - 1), 'a new user gets a quota', { on: process.name, granted })
+    program.must(granted >= (hasSlept ? CAPACITY / 2 : CAPACITY - 1), 'a new user gets a quota', {
+      on: process.name,
+      granted
+    })
     if (!program.chance.happens(0.1)) return
     const { rateLimits } = process.node
     rateLimits.create('local', QUOTA)

@@ -67,7 +67,8 @@ export class Rumours implements Pattern {
         const isAsleep = end > at + TTL_MS || listener.sleptBetween(end - ARRIVAL_MS + 1, end)
         if (program.excuse('asleep', isAsleep || holders.some((holder) => holder.sleptBetween(at, end)))) continue
         // The origin has handed the rumour over, and its heirs have stopped before the listener woke.
-        const isGone = wokeAt > at && holders.some((one) => one !== origin) && holders.every((one) => one.stoppingAt < end)
+        const isGone =
+          wokeAt > at && holders.some((one) => one !== origin) && holders.every((one) => one.stoppingAt < end)
         if (program.excuse('last-copy', isGone)) continue
         yield new Violation('a rumour reaches every listener', { id, origin: origin.name, listener: listener.name })
       }
