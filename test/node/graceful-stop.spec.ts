@@ -185,6 +185,18 @@ describe('rumours', () => {
     await alone.nodes[0]!.stop()
   })
 
+  for (const asleepFor of [0, 3_000, 8_000, 20_000]) {
+    it(`fail the stop of a seed whose only peer has slept for ${asleepFor} ms`, async () => {
+      await using mesh = await createMesh({ nodes: 2 })
+      const [seed] = pair(mesh)
+      mesh.pause(1)
+      await mesh.advance(asleepFor)
+      await seed.gossip.spread('news', 'lost', { ttl: 300_000 })
+      await abandons(seed.stop(), { rumours: 1 })
+      mesh.resume(1)
+    })
+  }
+
   it('are refused by a node that has not joined, whose own listeners still get them', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     mesh.partition([0], [1])
