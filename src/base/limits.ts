@@ -160,7 +160,10 @@ export interface Limits {
   topicRetention: number
   /** Maximum size of the replicated publications, plus 2 KiB for each batch. The oldest are evicted. Default 1 GiB. */
   topicBytes: number
-  /** Maximum dead letters kept. The sender and target with the most lose their oldest. Default 10,000. */
+  /**
+   * Maximum dead letters. Those of durable or delayed messages and of pipeline items are never evicted, and new work
+   * fails instead (`ERR_QUEUE_FULL`). Of the others, the sender and target with the most lose their oldest. Default 10,000.
+   */
   deadLetters: number
   /**
    * How long a causally ordered message waits for a missing dependency. It waits six times as long while the

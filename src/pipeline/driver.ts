@@ -370,13 +370,14 @@ export class PipelineDriver {
     // A loop just omits the item, whereas `send()` rejects. The stage's own policy reports a poison item.
     const isUnreported = kind === 'dead-lettered' && this.#items.get(sequence)?.isSingle === false
     const owner = kind === 'poisoned' ? undefined : this.#disown(sequence)
-    const kept = sourceIn(item) === undefined ? this.#letters.addItem(letter, isUnreported) : Promise.resolve(false)
-    const reported = kept.then((isKept) => {
+    const isStream = sourceIn(item) !== undefined
+    const added = isStream ? Promise.resolve('A stream cannot be stored.') : this.#letters.addItem(letter, isUnreported)
+    const reported = added.then((refusal) => {
       this.#writes.delete(reported)
-      if (isKept) {
+      if (refusal === undefined) {
         this.#events({ kind: 'pipeline-dead-letter', ...letter })
         owner?.lost(sequence, 'dead-lettered', loss)
-      } else owner?.stopped(sequence, loss, lossError(this.id, 'stopped', loss, [sequence]))
+      } else owner?.stopped(sequence, loss, lossError(this.id, 'stopped', loss, [sequence], refusal))
     })
     this.#writes.add(reported)
   }
@@ -414,10 +415,12 @@ export function lossError(
   pipeline: string,
   reason: 'skipped' | 'dead-lettered' | 'stopped',
   loss: Loss,
-  unfinished: readonly number[]
+  unfinished: readonly number[],
+  letterRefusal?: string
 ): MeshError {
   const { sequence, stage, error, attempts } = loss
-  const why = toRemoteShape(error).message
+  const notKept = letterRefusal === undefined ? '' : `\nThe item has no dead letter. ${letterRefusal}`
+  const why = toRemoteShape(error).message + notKept
   const text = `stage '${stage.name}' of pipeline '${pipeline}' failed on item ${sequence} after ${attempts} attempts: ${why}`
   const details = { pipeline, reason, stage: stage.name, sequence, attempts, unfinished }
   return new MeshError('ERR_PIPELINE', text, { cause: error, details })

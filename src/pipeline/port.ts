@@ -63,8 +63,8 @@ export interface PipelinePort {
 
 /** The node's dead-letter queue. A stop counts the unreported letters that are only in memory as abandoned. */
 export interface LetterStore {
-  /** Resolves with whether the letter is stored. Never rejects. */
-  addItem(item: LostItem, isUnreported: boolean): Promise<boolean>
+  /** Resolves with the reason if the letter cannot be stored. Never rejects. */
+  addItem(item: LostItem, isUnreported: boolean): Promise<string | undefined>
   itemsRead(pipeline: string): void
 }
 

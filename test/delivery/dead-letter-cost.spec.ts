@@ -63,16 +63,15 @@ describe('the cost of many dead letters [slow]', () => {
     assert.ok((await diskReads(list)) <= MAX_READS)
   })
 
-  it("is one page of reads for the dashboard's listing, and the oldest go first at the limit", async () => {
+  it("is one page of reads for the dashboard's listing, and the order survives the limit", async () => {
     await using observer = await node.observe()
     const page = async () => assert.equal((await observer.deadLetters.list({ limit: 10 })).total, LETTERS)
     assert.ok((await diskReads(page)) <= 20)
     const ids = async () => (await collect(node.deadLetters.list())).map(({ id }) => id)
     const before = await ids()
-    for (const n of numbers(3, LETTERS)) await fail(n, 1)
-    await node.deadLetters.drop(before[3]!)
-    for (const n of numbers(2, LETTERS + 3)) await fail(n, 1)
-    assert.deepEqual(await ids(), [...before.slice(5), ...numbers(5, LETTERS).map((n) => `job-${n}`)])
+    for (const id of before.slice(3, 5)) await node.deadLetters.drop(id)
+    for (const n of numbers(5, LETTERS)) await fail(n, 1)
+    assert.deepEqual(await ids(), [...before.toSpliced(3, 2), ...numbers(2, LETTERS).map((n) => `job-${n}`)])
   })
 })
 

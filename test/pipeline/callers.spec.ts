@@ -159,7 +159,7 @@ describe('the end of a pipeline', () => {
   for (const isKept of [true, false])
     it(`waits for a dead letter's write, which ${isKept ? 'succeeds' : 'fails the loop'}`, async () => {
       const { mesh, pipelines, letters } = setUp()
-      const write = Promise.withResolvers<boolean>()
+      const write = Promise.withResolvers<string | undefined>()
       letters.addItem = () => write.promise
       mesh.stage('worker', 'work', (n) => (n === 1 ? Promise.reject(new Error('bad')) : n))
       const pipeline = await pipelines.create('p', { stages: [{ ...STAGE, onError: 'dead-letter' }] })
@@ -167,7 +167,7 @@ describe('the end of a pipeline', () => {
       await settle()
       const drained = pipelines.drain()
       assert.equal(await Promise.race([outcome, drained, settle().then(() => 'waiting')]), 'waiting')
-      write.resolve(isKept)
+      write.resolve(isKept ? undefined : 'The disk is full.')
       assert.deepEqual(await outcome, isKept ? [2] : 'ERR_PIPELINE')
       assert.equal(pipeline.deadLetters().length, Number(isKept))
       await drained

@@ -113,7 +113,7 @@ export function setUp() {
   const random = seeded(7)
   const rng = { random, bytes: (length: number) => Uint8Array.from({ length }, () => random() * 256) }
   const events: PipelineEvent[] = []
-  const letters: LetterStore = { addItem: async () => true, itemsRead: () => {} }
+  const letters: LetterStore = { addItem: async () => undefined, itemsRead: () => {} }
   const host = () =>
     new Pipelines({
       port: mesh,

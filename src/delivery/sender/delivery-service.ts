@@ -101,7 +101,8 @@ export class DeliveryService {
       atMostOnce: this.#atMostOnce,
       dispatcher: this.#dispatcher,
       factory: this.#factory,
-      letters: this.letters
+      letters: this.letters,
+      letterStore: this.#deadLetterStore
     })
   }
 
@@ -143,11 +144,12 @@ export class DeliveryService {
   }
 
   /** Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR` or `ERR_QUEUE_FULL`. */
-  #checkCapacity({ durable, attributes }: Template): void {
+  #checkCapacity({ name, durable, attributes }: Template): void {
     const { store, limits } = this.#components
     const { stopped, outbox } = this.#dispatcher.runner
     if (stopped) throw stoppedError()
     if (durable && !store().durable) throw noDataDirError()
+    if (durable) this.#deadLetterStore.checkRoom(name, attributes)
     if (this.#dispatcher.shares.fits(limits.outboxMessages, budgetOwnerOf(attributes))) return
     const summary = `The outbox is full with ${outbox.size} unsettled messages.`
     throw new MeshError('ERR_QUEUE_FULL', `${summary} Raise limits.outboxMessages.`)

@@ -178,11 +178,12 @@ export class LocalOutbox implements WriteAheadOwner {
 
   /** Turns the message into a dead letter. Resolves with false if the node stopped first. */
   async deadLetter(send: TrackedSend, code: string, error: unknown): Promise<boolean> {
-    const { template, draft, attempts, copy, numbering } = send
+    const { template, draft, attempts, copy, numbering, pinsLetter } = send
     // The caller of a replay knows of the letter.
-    const resent = send.resent && draft?.extra?.replayed !== true
+    const isUnreported = send.resent && draft?.extra?.replayed !== true
+    const lost = { template, draft, attempts, copy, numbering, isUnreported, pinsLetter }
     if (copy.deferred) this.#ahead.flush()
-    const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering, resent }, code, error)
+    const kept = await this.#components.deadLetter(lost, code, error)
     if (kept && numbering.storedClaim !== numbering.claim) this.#components.numbers.forgetFormer(numbering)
     return kept
   }

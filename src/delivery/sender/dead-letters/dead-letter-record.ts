@@ -32,6 +32,8 @@ export interface DeadLetterHeader {
   owners?: readonly string[] | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
+  /** Set if the letter must not be evicted. Releases up to 0.5.0 do not write it. */
+  pinned?: boolean | undefined
 }
 
 /** The queue group or subscription to which the dead letter of a publication belongs. */

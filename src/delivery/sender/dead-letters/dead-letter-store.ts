@@ -1,10 +1,12 @@
 /** Stores and indexes dead letters. */
 
+import type { AttributeSet } from '../../../../protocols/envelope/header/attributes.ts'
 import { StandaloneDecoder } from '../../../../protocols/envelope/header/standalone.ts'
 import type { WireMessage } from '../../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Change } from '../../../base/core/change.ts'
 import { FairMap } from '../../../base/core/collections/bounded-map.ts'
+import { fitsShare, RESERVE, Shares } from '../../../base/core/flow/fair-share.ts'
 import { Draft } from '../../../messaging/outgoing/message-builder.ts'
 import type { Store } from '../../../storage/types.ts'
 import type { Claim } from '../../core/sequence-allocator.ts'
@@ -28,19 +30,27 @@ export interface StoredDeadLetter {
   readonly claim: Claim | undefined
   readonly peer: string
   readonly coordinated: string
+  readonly isPinned: boolean
   /** The call that submitted the message had already resolved, so this letter is the only trace of the failure. */
   readonly isUnreported?: boolean
 }
 
 const PREFIX = 'letters/'
 
-/** Keeps at most `limit` dead letters under `letters/<n>`, oldest first. */
+/**
+ * Keeps dead letters under `letters/<n>`, oldest first.
+ *
+ * A pinned letter is never evicted. `checkRoom` bounds their number by refusing new work, so only work that was already
+ * accepted can exceed `limit`. The other letters use the rest of `limit`, and at least its reserve.
+ */
 export class DeadLetterStore {
   readonly #store: () => Store
   readonly #numbers: ProducerSequences
   readonly #limit: number
   readonly #decoder = new StandaloneDecoder()
-  readonly #byId = new FairMap<string, StoredDeadLetter>(Number.POSITIVE_INFINITY, ({ owner }) => owner)
+  readonly #byId = new Map<string, StoredDeadLetter>()
+  readonly #evictable = new FairMap<string, StoredDeadLetter>(Number.POSITIVE_INFINITY, ({ owner }) => owner)
+  readonly #pinned = new Shares()
   readonly #byName = new Map<string, StoredDeadLetter>()
   /** Letters between `take` and `release`, by id digest. */
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
@@ -76,12 +86,26 @@ export class DeadLetterStore {
         const { id, agent, peer, number, coordinated = '' } = head
         const claim = number === 0 ? undefined : this.#numbers.for(peer).restore(number)
         const draft = Draft.of(message.outgoing())
-        const owner = ownerOf(head, draft)
-        this.putBack({ id, record, body, agent, owner, name: idDigestOf(draft), claim, peer, coordinated })
+        const owner = ownerOf(agent, draft.attributes)
+        const isPinned =
+          head.pinned ?? (head.pipeline !== undefined || (head.topic === undefined && body !== undefined))
+        this.putBack({ id, record, body, agent, owner, name: idDigestOf(draft), claim, peer, coordinated, isPinned })
       } catch (error) {
         unreadable(record, error)
       }
     }
+  }
+
+  /** Call before accepting work whose failure would make a pinned letter. Throws `ERR_QUEUE_FULL`. */
+  checkRoom(agent: string, attributes: AttributeSet): void {
+    const limit = this.#limit
+    if (this.#pinned.total < limit) return
+    // The backlog of one owner may fail all at once. Its excess must not use up the reserve of the others.
+    const total = this.#pinned.byOwner.values().reduce((sum, letters) => sum + Math.min(letters, limit), 0)
+    if (fitsShare(limit, total, this.#pinned.of(ownerOf(agent, attributes)))) return
+    const problem = `Cannot accept more work for "${agent}", because this node holds ${this.#pinned.total} dead letters of accepted work.`
+    const remedy = 'Replay or drop them with `phoenix dead-letters` or `node.deadLetters`, or raise limits.deadLetters.'
+    throw new MeshError('ERR_QUEUE_FULL', `${problem} ${remedy}`, { details: { agent, reason: 'dead-letters' } })
   }
 
   /**
@@ -97,9 +121,9 @@ export class DeadLetterStore {
   ): Promise<{ id: string; gone: StoredDeadLetter[] }> {
     const id = this.#freeId(head.id)
     const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
-    const gone = this.#evict()
-    const { agent, peer, coordinated = '' } = head
-    const owner = ownerOf(head, draft)
+    const { agent, peer, coordinated = '', pinned: isPinned = false } = head
+    const gone = isPinned ? [] : this.#evict()
+    const owner = ownerOf(agent, draft.attributes)
     const entry = {
       id,
       record,
@@ -110,6 +134,7 @@ export class DeadLetterStore {
       claim,
       peer,
       coordinated,
+      isPinned,
       isUnreported
     }
     this.putBack(entry)
@@ -188,7 +213,11 @@ export class DeadLetterStore {
   }
 
   putBack(entry: StoredDeadLetter): void {
+    const known = this.#byId.get(entry.id)
+    if (known !== undefined) this.#takeOut(known)
     this.#byId.set(entry.id, entry)
+    if (entry.isPinned) this.#pinned.add(entry.owner, 1)
+    else this.#evictable.set(entry.id, entry)
     if (entry.name !== undefined) this.#byName.set(entry.name, entry)
   }
 
@@ -201,7 +230,10 @@ export class DeadLetterStore {
 
   #takeOut(entry: StoredDeadLetter): void {
     const { id, name } = entry
+    if (this.#byId.get(id) !== entry) return
     this.#byId.delete(id)
+    if (entry.isPinned) this.#pinned.add(entry.owner, -1)
+    else this.#evictable.delete(id)
     if (name !== undefined && this.#byName.get(name) === entry) this.#byName.delete(name)
   }
 
@@ -223,11 +255,12 @@ export class DeadLetterStore {
     if (claim !== undefined) this.#numbers.for(peer).settle(claim)
   }
 
-  /** Evicts the oldest letters of the owner with the most, until one more fits. */
+  /** Evicts the oldest evictable letters of the owner with the most, until one more fits. */
   #evict(): StoredDeadLetter[] {
     const gone: StoredDeadLetter[] = []
-    while (this.#byId.size >= Math.max(1, this.#limit)) {
-      const letter = this.#byId.get(this.#byId.nextEvicted())!
+    const room = Math.max(1, RESERVE * this.#limit, this.#limit - this.#pinned.total)
+    while (this.#evictable.size >= room) {
+      const letter = this.#evictable.get(this.#evictable.nextEvicted())!
       this.#takeOut(letter)
       gone.push(letter)
     }
@@ -243,7 +276,7 @@ export class DeadLetterStore {
 }
 
 /** A publication has no target, so its queue group takes that place. */
-function ownerOf({ agent }: DeadLetterHeader, { attributes }: Draft): string {
+function ownerOf(agent: string, attributes: AttributeSet): string {
   return `${budgetOwnerOf(attributes)}\n${agent}`
 }
 

@@ -59,9 +59,10 @@ export interface DeadLetter {
 }
 
 /**
- * The messages that this node accepted but could not deliver. They survive restarts if the node has a `dataDir`. Beyond
- * `limits.deadLetters`, the largest owner pays. The control plane keeps the dead letters of replicated publications, and
- * they appear on every node that may use their queue group.
+ * The messages that this node accepted but could not deliver. They survive restarts if the node has a `dataDir`. The
+ * letters of durable messages, delayed messages and pipeline items are never evicted: at `limits.deadLetters`, new work
+ * fails instead. The control plane keeps the dead letters of replicated publications, and they appear on every node that
+ * may use their queue group.
  *
  * @example
  * for await (const letter of node.deadLetters.list({ agent: 'worker' })) {
@@ -101,8 +102,10 @@ export interface Undelivered {
   readonly attempts: number
   readonly copy?: Pick<StoredCopy, 'key'> & Partial<Pick<StoredCopy, 'body' | 'replaces'>>
   readonly numbering?: Numbering
-  /** See `TrackedSend.resent`. */
-  readonly resent?: boolean
+  /** The call that submitted it has resolved, and no replay has reported the failure. */
+  readonly isUnreported?: boolean
+  /** See `TrackedSend.pinsLetter`. */
+  readonly pinsLetter?: boolean
 }
 
 export type LetterQuery = NonNullable<Parameters<DeadLetters['list']>[0]>
@@ -187,28 +190,30 @@ export class DeadLetterQueue implements DeadLetters {
     const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
     const peer = claim === undefined ? '' : lost.numbering!.peer
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
-    const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText }
+    const pinned = lost.template.durable || lost.pinsLetter === true
+    const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText, pinned }
     // A stored message stays where it is: copying an expired backlog would double it on disk.
     const key = body?.key ?? record
     if (this.#components.store().version(key) !== 0) head.body = [key, draft.extra?.sequence ?? 0]
     // The new letter becomes the only owner of the body.
     if (body !== undefined) others.push({ key: record, value: undefined }, ...replaces)
-    await this.#add(head, draft, claim, others, lost.resent)
+    await this.#add(head, draft, claim, others, lost.isUnreported)
   }
 
-  /** Stores the failed item of a stage with `onError: 'dead-letter'`. Resolves with false if it cannot. */
-  async addItem(item: LostItem, isUnreported: boolean): Promise<boolean> {
+  /** Stores the failed item of a stage with `onError: 'dead-letter'`. Resolves with the reason if it cannot. */
+  async addItem(item: LostItem, isUnreported: boolean): Promise<string | undefined> {
     const { agent, pipeline, stage, sequence, error, attempts } = item
     const code = toRemoteShape(error).code
     const letter = { agent, code, reason: reasonOf(error), attempts }
     try {
       const draft = this.#components.itemDraft(item)
-      const head = { ...letter, id: `${pipeline}/${draft.idText}`, peer: '', number: 0 }
+      this.#components.letterStore.checkRoom(agent, draft.attributes)
+      const head = { ...letter, id: `${pipeline}/${draft.idText}`, peer: '', number: 0, pinned: true }
       await this.#add({ ...head, pipeline: [pipeline, stage, sequence] }, draft, undefined, [], isUnreported)
-      return true
+      return undefined
     } catch (cause) {
       this.#reportStoreFailure(letter, cause)
-      return false
+      return reasonOf(cause)
     }
   }
 
@@ -375,9 +380,11 @@ export class DeadLetterQueue implements DeadLetters {
   async #resend(entry: StoredDeadLetter, draft: Draft, { attempts, code }: DeadLetterHeader): Promise<Receipt> {
     const { letterStore, clock, limits, store, restore, sendReliably, protect } = this.#components
     const template = storedTemplate(draft.attributes, store().durable, limits, protect)
+    if (template.durable && !entry.isPinned) letterStore.checkRoom(entry.agent, draft.attributes)
     const send = restore(template, draft, clock.now())
     send.attempts = attempts
     send.resent = true
+    send.pinsLetter = entry.isPinned
     if (entry.claim !== undefined) send.numbering.restore(entry.claim, entry.peer, entry.coordinated)
     send.numbering.ephemeral = code === 'ERR_WORKER_LOST'
     if (template.durable) {

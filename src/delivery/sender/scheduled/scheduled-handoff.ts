@@ -170,7 +170,7 @@ export class ScheduledHandoff {
     const { template, toAll, record } = scheduled
     const send = factory.restore(copy.template, copy.draft, Math.floor(clock.now()))
     // It was accepted earlier and must end delivered or as a dead letter.
-    send.resent = send.accepted = true
+    send.resent = send.accepted = send.pinsLetter = true
     if (template.durable && !toAll) send.copy.body = { key: record, keepsDeadline: true }
     try {
       return await (send.identity === undefined ? dispatcher.sendReliably(send) : ids.send(send))
@@ -208,7 +208,7 @@ export class ScheduledHandoff {
   /** Stores a dead letter, which adopts `record`. At-most-once messages get an event instead. */
   async #reportLoss({ template, draft }: Copy, error: unknown, record = ''): Promise<void> {
     if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
-    const lost = { template, draft, attempts: 0, copy: { key: record }, resent: true }
+    const lost = { template, draft, attempts: 0, copy: { key: record }, isUnreported: true, pinsLetter: true }
     await this.#components.letters.addMessage(lost, codeOf(error), error)
   }
 

@@ -14,6 +14,7 @@ import type { Receipt } from '../../../messaging/types.ts'
 import { codeOf } from '../../core/failure-policy.ts'
 import { type ClockReading, Timetable } from '../../core/timetable.ts'
 import { cancelled, noDataDirError } from '../../failures.ts'
+import type { DeadLetterStore } from '../dead-letters/dead-letter-store.ts'
 import { budgetOwnerOf } from '../ids/budget-owner.ts'
 import { isSameContent } from '../ids/digest.ts'
 import { checkExactlyOnceId, type ExactlyOnceIdComponents } from '../ids/exactly-once-ids.ts'
@@ -27,6 +28,7 @@ export interface SchedulerComponents extends HandoffComponents, Pick<ExactlyOnce
   messageBuilder: MessageBuilder
   sent: ReceiptLog
   protect: Protect
+  letterStore: Pick<DeadLetterStore, 'checkRoom'>
 }
 
 /** Due messages are released in batches, one per iteration, so that a burst neither blocks the loop nor fills memory. */
@@ -218,8 +220,10 @@ export class Scheduler implements HandoffOwner {
   }
 
   #accept(send: ScheduledSend, draft: Draft): ScheduledSend {
-    const { store, limits } = this.#components
-    if (!this.#shares.fits(limits.outboxMessages, budgetOwnerOf(send.template.attributes))) {
+    const { store, limits, letterStore } = this.#components
+    const { name, attributes, delivery } = send.template
+    if (delivery !== 'at-most-once') letterStore.checkRoom(name, attributes)
+    if (!this.#shares.fits(limits.outboxMessages, budgetOwnerOf(attributes))) {
       throw new MeshError('ERR_QUEUE_FULL', `${this.size} messages are scheduled. Raise limits.outboxMessages.`)
     }
     if (send.template.durable) {

@@ -44,6 +44,8 @@ export class TrackedSend extends PendingSend implements ScheduledSend {
   identity: SendIdentity | undefined
   /** It comes from a dead letter or a schedule. No caller would see its error, so any failure makes a dead letter. */
   resent = false
+  /** Its first call has resolved, so its dead letter is never evicted. A durable message need not set this. */
+  pinsLetter = false
   /** It was restored at or near its expiry, and is sent only to learn whether it was handled. */
   overdue = false
   /** How often its total-order number was voided. */
