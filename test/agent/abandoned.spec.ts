@@ -55,7 +55,10 @@ describe('ctx.signal of a message', () => {
       void settlementOf(far.send('worker', 0, { ...ACKNOWLEDGED, type: 'far' }))
       void settlementOf(far.send('worker', 0, { ...ONCE, type: 'once' }))
       await mesh.advance(100)
-      const stopped = settlementOf(mesh.nodes[0]!.stop({ drain: true, timeout: 3_000 }))
+      const stopped = settlementOf(
+        // Only the local sender's message ends with this node.
+        assert.rejects(mesh.nodes[0]!.stop({ timeout: 3_000 }), { code: 'ERR_ABANDONED', details: { messages: 1 } })
+      )
       await mesh.advance(1_500)
       assert.deepEqual([contexts.length, contexts.filter(({ signal }) => signal.aborted).length], [3, 0])
       await mesh.advance(3_000)
