@@ -210,14 +210,23 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   }
 
   get isJoined(): boolean {
-    return this.#isJoined
+    return this.#isJoined && !this.#hasStalled
+  }
+
+  get isWaking(): boolean {
+    return this.#machine.isWaking || this.#hasStalled
+  }
+
+  /** After a stall, the application's overdue timers may run before the machine gets its next input. */
+  get #hasStalled(): boolean {
+    return this.#running && this.#init.clock.now() > this.#machine.joinedUntil
   }
 
   whenJoined({ timeout = JOIN_TIMEOUT_MS, signal }: WaitBounds = {}): Promise<void> | undefined {
-    if (this.#isJoined) return undefined
+    if (this.isJoined) return undefined
     if (Number.isFinite(timeout)) this.#needJoin(timeout)
     const waiting = new AbortController()
-    const joined = this.#joinWaiters.until(() => this.#isJoined, { signal: waiting.signal })
+    const joined = this.#joinWaiters.until(() => this.isJoined, { signal: waiting.signal })
     const bounds = { signal, timeout: Number.isFinite(timeout) ? timeout : undefined }
     return withDeadline(joined, this.#init.clock, bounds, () => this.notJoined()).finally(() => waiting.abort())
   }
@@ -240,7 +249,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     await this.#waiters.until(() => {
       const { exchanged } = this.#machine.announced
       if (exchanged === 0 && peers > 0) found = this.#diagnostics.incompatibility(this.self.addresses)
-      return peers === 0 || (exchanged >= peers && this.#isJoined) || found !== undefined
+      return peers === 0 || (exchanged >= peers && this.isJoined) || found !== undefined
     }, options)
     if (found === undefined) return
     const { target, refusal } = found
@@ -429,6 +438,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
       this.#signer.refresh()
       const awaited = this.#isJoined ? !this.#waiters.isEmpty : clock.monotonic() < this.#neededUntil
       this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due), awaited })
+      // The machine has seen no stall if the wall clock was set back in between.
+      if (this.#isJoined) this.#joinWaiters.recheck()
       this.#recheckWaiters()
     })
   }

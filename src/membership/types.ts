@@ -32,8 +32,13 @@ export interface Membership {
   announced(version: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
   /** Resolves once the view was exchanged both ways with at least `peers` members. */
   joined(peers: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
-  /** Whether the view shows the mesh. Until it does, the absence of an agent, a subscription or a map proves nothing. */
+  /**
+   * Whether the view shows the mesh. Until it does, the absence of an agent, a subscription or a map proves nothing.
+   * It reads the clock, because it is false from the first moment after a sleep.
+   */
   readonly isJoined: boolean
+  /** Whether the node is unjoined because it has just slept or stalled. It lasts for at most 4 s. */
+  readonly isWaking: boolean
   /**
    * Returns undefined if the node has joined. Otherwise the promise resolves when it does, or rejects with
    * `ERR_NOT_JOINED` after `timeout`, by default 5 s.

@@ -56,6 +56,8 @@ export class Publisher {
   #buffer: PublishBuffer | undefined
   /** The number of buffered publications that local subscribers have yet to get. A later one must not overtake them. */
   #owedLocally = 0
+  /** The pending flush during which the node was found joined. Asking reads the clock, so a burst asks once. */
+  #joinedIn = -1
   /** The senders that may have an open batch. */
   readonly #unflushed: WaySender[] = []
   /** The number of the next flush. */
@@ -117,10 +119,13 @@ export class Publisher {
     try {
       const route = this.#c.routes.of(topicOf(message))
       const publication = this.#encode(message, route.topic, scratch)
+      const isJoined = this.#joinedIn === this.#flushNumber || this.#c.membership.isJoined
       // Subscribers that acknowledge get a durable publication from the log after the join.
-      if (!this.#c.membership.isJoined && options.durable !== true) publication.awaitsJoin = 'first'
-      if (this.#tryDispatch(route, publication)) return this.#result(message, publication)
-      return this.#resultOnceDispatched(message, this.#wait(route, publication, options))
+      if (!isJoined && options.durable !== true) publication.awaitsJoin = 'first'
+      if (!this.#tryDispatch(route, publication))
+        return this.#resultOnceDispatched(message, this.#wait(route, publication, options))
+      if (isJoined && this.#scheduled) this.#joinedIn = this.#flushNumber
+      return this.#result(message, publication)
     } finally {
       this.#scratch = scratch
     }

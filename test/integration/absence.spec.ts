@@ -64,6 +64,24 @@ describe('absent hosts and lost paths [slow]', () => {
     assert.deepEqual(new Set(joined), new Set([laptop.peerId]))
   })
 
+  it('a send to all from a host that wakes reaches an instance that was deployed meanwhile', async () => {
+    await using seed = await createNode({ limits })
+    const options = { bootstrap: addressesOf(seed), limits }
+    await seed.agent('cache', { receive: () => {} })
+    await using laptop = await hostProcess<Scripts>(script, options)
+    await laptop.call('openSender')
+    assert.equal(await laptop.call('sendToAll', 'cache'), 1)
+    laptop.freeze()
+    await until('the laptop to be given up', () => seed.peers().length === 0)
+    await sleep(limits.failureTimeout)
+    await using office = await createNode(options)
+    await office.agent('cache', { receive: () => {} })
+    await until('both instances to be known', () => seed.agents('cache').length === 2)
+    const sending = laptop.call('sendToAll', 'cache')
+    laptop.thaw()
+    assert.equal(await sending, 2)
+  })
+
   it('a send to all reaches a suspended host on its return', async () => {
     await using node = await createNode({ limits })
     await using host = await hostProcess<Scripts>(script, { bootstrap: addressesOf(node), limits })

@@ -1,6 +1,6 @@
 /** Host script with the commands that integration tests run in child processes. */
 import { createHash } from 'node:crypto'
-import type { Node } from '../../src/index.ts'
+import type { Agent, Node } from '../../src/index.ts'
 
 const handled: number[] = []
 
@@ -52,6 +52,18 @@ export function agents(node: Node, name: string): string[] {
 export async function ask(node: Node, name: string, type: string, data: unknown): Promise<unknown> {
   await using asker = await node.agent('asker')
   return (await asker.request(name, data, { type })).data
+}
+
+let broadcaster: Agent
+
+/** Registering waits for the peers, so a test of a call's first moment does it beforehand. */
+export async function openSender(node: Node): Promise<void> {
+  broadcaster = await node.agent('broadcaster')
+}
+
+/** Sends to every instance, and returns the number of receipts. */
+export async function sendToAll(_: Node, name: string): Promise<number> {
+  return (await broadcaster.send(name, 0, { to: 'all' })).length
 }
 
 /** Blocks the event loop, so that no I/O or timer runs. */

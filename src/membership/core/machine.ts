@@ -157,7 +157,17 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   }
 
   get isJoined(): boolean {
-    return this.#join.isJoined
+    return this.#join.isCurrent
+  }
+
+  /** The wall-clock ms after which the next input will reveal a stall, and so end `isJoined`. */
+  get joinedUntil(): number {
+    if (!this.#join.isSensitiveToStalls) return Number.POSITIVE_INFINITY
+    return this.#lastWallClock + this.#view.options.failureTimeout
+  }
+
+  get isWaking(): boolean {
+    return this.#join.isWaking
   }
 
   get partial(): boolean {

@@ -11,7 +11,10 @@ interface Components extends Pick<PubSubComponents, 'membership'> {
   released(): void
 }
 
-/** At-most-once publications share one wait for the first join. An acknowledged one waits for its own timeout. */
+/**
+ * At-most-once publications share one wait for the first join, and one after each sleep. An acknowledged publication
+ * waits for its own timeout.
+ */
 export class JoinHold {
   /** The number of buffered publications that found the node unjoined. The publisher counts them. */
   waiting = 0
@@ -31,7 +34,7 @@ export class JoinHold {
 
   holds({ awaitsJoin }: Publication): boolean {
     if (awaitsJoin === undefined || awaitsJoin === 'over' || this.#c.membership.isJoined) return false
-    if (awaitsJoin === 'first' && this.#hasWaited) return false
+    if (awaitsJoin === 'first' && this.#hasWaited && !this.#c.membership.isWaking) return false
     this.#watch()
     return true
   }

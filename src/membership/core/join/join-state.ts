@@ -17,6 +17,7 @@ import type { Contact } from '../view/contact.ts'
 import type { MemberEntry } from '../view/member-entry.ts'
 import type { MembershipView } from '../view/view.ts'
 import { BootstrapList } from './bootstrap-list.ts'
+import { WakeUp } from './wake-up.ts'
 
 /** How long a node waits for peers that may dial it. It is below the default timeout of the calls that wait for the join. */
 export const GRACE_MS = 4_000
@@ -39,6 +40,7 @@ export class JoinState {
   isJoined = false
   readonly #bootstrap: BootstrapList
   readonly #view: MembershipView
+  readonly #wakeUp: WakeUp
   readonly #former = new BoundedSet<string>(MAX_FORMER_PEERS)
   #plan: JoinPlan = { hasBootstrap: false, hasDiscovery: false, remembered: [] }
   /** Until this monotonic time, only the first rule applies. */
@@ -54,6 +56,7 @@ export class JoinState {
   constructor(view: MembershipView) {
     this.#view = view
     this.#bootstrap = new BootstrapList(view)
+    this.#wakeUp = new WakeUp(view)
   }
 
   /** Call it before the local record is signed. */
@@ -83,10 +86,27 @@ export class JoinState {
     this.#remainsUntil = until
   }
 
-  /** Monotonic time may have stood still during a sleep, so earlier refusals prove nothing. */
+  /** The view is outdated. Monotonic time may have stood still during a sleep, so earlier refusals prove nothing either. */
   woke(): void {
+    const { live, leaving } = this.#view
+    if (this.#wakeUp.isOutdated || (this.isJoined && live > 0 && !leaving)) this.#wakeUp.begin(GRACE_MS)
     this.#bootstrap.forgetRefusals()
     if (this.#remainsUntil !== undefined) this.#remainsUntil = Number.NEGATIVE_INFINITY
+  }
+
+  /** Whether `woke` would end `isCurrent`. A seed without peers has no peer to ask. */
+  get isSensitiveToStalls(): boolean {
+    const { live, leaving } = this.#view
+    return this.isJoined && !leaving && (live > 0 || this.#remainsUntil !== undefined)
+  }
+
+  /** Whether calls may rely on the view. Peers are told `isJoined`, so that nodes that stall together can answer each other. */
+  get isCurrent(): boolean {
+    return this.isJoined && !this.#wakeUp.isOutdated
+  }
+
+  get isWaking(): boolean {
+    return this.#wakeUp.isInGrace
   }
 
   /** Whether the node stays joined only as long as it keeps dialling its bootstrap addresses. */
@@ -97,7 +117,7 @@ export class JoinState {
   /** Call it after the delta has been applied. */
   onDelta(contact: Contact, { items, last, standing }: Delta): void {
     // The entries of a connected member are taken only from that member, and may still be on their way.
-    contact.hasGap ||= !this.isJoined && items.some((item) => this.#lacks(item))
+    contact.hasGap ||= !this.isCurrent && items.some((item) => this.#lacks(item))
     const isWhole = standing !== undefined && !contact.hasGap && contact.freshness !== 'stale'
     if (last) contact.hasGap = false
     if (isWhole) this.#onView(contact, standing)
@@ -110,6 +130,7 @@ export class JoinState {
 
   #onView(contact: Contact, standing: Standing): void {
     contact.isJoining = standing === 'joining'
+    if (standing === 'joined') this.#wakeUp.onView()
     if (this.isJoined) this.#prompt(contact)
     else if (standing === 'joined' || this.#former.has(contact.peer)) this.#join()
     else this.review()
@@ -122,6 +143,7 @@ export class JoinState {
     const hasLostLast = this.#hadPeers && view.live === 0
     this.#hadPeers = view.live > 0
     if (this.#hadPeers) this.#remainsUntil = undefined
+    if (this.#wakeUp.isOutdated) this.#wakeUp.review(() => view.live > 0 && !this.#isSeed)
     if (!this.isJoined || view.leaving) return
     if (hasLostLast) this.#onAlone()
     if (this.#remainsUntil !== undefined && view.now >= this.#remainsUntil) this.isJoined = false
@@ -142,10 +164,11 @@ export class JoinState {
   tick(): void {
     this.review()
     const view = this.#view
-    if (this.isJoined) return
+    if (this.isJoined && !this.#wakeUp.needsView) return
     // A peer that is joining sends a prompt once it has joined, so it is asked only in case that was lost.
     const isDue = (contact: Contact): boolean =>
       contact.received &&
+      contact.freshness !== 'stale' &&
       view.steady - contact.askedAt >= view.options.exchangeInterval * (contact.isJoining ? 2 : 0.25) &&
       !wouldDuplicate(view, contact)
     for (const contact of view.pick(1, isDue)) askFor(view, contact, false)
