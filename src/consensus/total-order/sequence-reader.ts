@@ -3,6 +3,7 @@
 import zlib from 'node:zlib'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
 import { unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { type First, lastOf } from '../core/state/sequences.ts'
 import { type Missing, SequenceCursor } from './core/sequence-cursor.ts'
@@ -74,15 +75,19 @@ const RETRY_MS = 500
 export class SequenceReader {
   /** Resolves once the start index is fixed or the reader stops. Never rejects. */
   readonly ready: Promise<void>
+  /** Like `ready`, but also resolves if the access rules forbid this node to read the group. */
+  readonly answered: Promise<void>
   readonly #components: ReaderComponents
   readonly #stopped = new AbortController()
   readonly #ready = Promise.withResolvers<void>()
+  readonly #forbidden = Promise.withResolvers<void>()
   #whenWritable: PromiseWithResolvers<void> | undefined
   #pause: { timer: Timer; over: () => void } | undefined
 
   constructor(components: ReaderComponents) {
     this.#components = components
     this.ready = this.#ready.promise
+    this.answered = Promise.race([this.ready, this.#forbidden.promise])
     void this.#run()
   }
 
@@ -166,7 +171,10 @@ export class SequenceReader {
     // The end stays unknown if the group has never answered.
     return read.then(
       () => client.seen,
-      () => client.seen || undefined
+      (error: MeshError) => {
+        if (error.code === 'ERR_FORBIDDEN') this.#forbidden.resolve()
+        return client.seen || undefined
+      }
     )
   }
 

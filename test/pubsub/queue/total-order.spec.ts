@@ -22,12 +22,12 @@ function cutOff(mesh: Mesh, ...nodes: number[]): void {
 }
 
 /** Records the sequence numbers, counted from 0. */
-async function join(mesh: Mesh, node: number, delivery) {
+async function join(mesh: Mesh, node: number, delivery, wait = (ready: Promise<void>) => ready) {
   const seen: number[] = []
   const agent = await mesh.nodes[node]!.agent('worker')
   const handle = ({ extensions }) => void seen.push(Number(extensions.sequence) - 1)
   const subscription = agent.subscribe('orders', handle, { queue: 'pool', delivery })
-  await subscription.ready
+  await wait(subscription.ready)
   return { seen, subscription }
 }
 
@@ -81,7 +81,7 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
       const members = [await join(mesh, 1, delivery)]
       const joinWithoutVoter = async () => {
         mesh.partition([0], [2])
-        members.push(await join(mesh, 2, delivery))
+        members.push(await join(mesh, 2, delivery, (ready) => assert.rejects(ready, { code: 'ERR_NO_QUORUM' })))
       }
       // The member is announced at about the 18th publication, and each later one names it with even odds.
       const dropped = await publish(mesh, { 5: joinWithoutVoter, 35: () => mesh.heal() })

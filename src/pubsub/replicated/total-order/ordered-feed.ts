@@ -32,7 +32,7 @@ export interface OrderedFeedComponents {
   readonly cursors: OrderedCursors | undefined
   /** Time between cursor writes, in ms. */
   readonly linger: number
-  /** Called if the start position is not known in time. `started` resolves once it is known and stored. */
+  /** Called if the start position is not known in time. `started` resolves once it is stored, or the group is forbidden. */
   late(group: string, started: () => Promise<void>): void
   emit(event: OrderedEvent): void
 }
@@ -109,7 +109,7 @@ export class OrderedFeed implements Settling {
       }
     })
     this.#readers.set(group, reader)
-    const started = (): Promise<void> => reader.ready.then(() => this.#cursorWriter?.flush())
+    const started = (): Promise<void> => reader.answered.then(() => this.#cursorWriter?.flush())
     await waitReady(reader.ready, clock, () => this.#c.late(group, started))
     await this.#cursorWriter?.flush()
   }

@@ -72,7 +72,7 @@ export class OrderedSubscriptions {
     // The shared reader is always needed, because it sends the acknowledgements for all subscriptions.
     const reading = [...ordering.groups.names].flatMap((group) => [
       waitReady(this.#share(group).ready, clock, () => {
-        if (!subscription.paced) late(group, () => this.#shared.get(group)?.ready ?? Promise.resolve())
+        if (!subscription.paced) late(group, () => this.#shared.get(group)?.answered ?? Promise.resolve())
       }),
       this.#feeds.get(subscription)?.read(group)
     ])
