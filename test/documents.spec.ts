@@ -13,6 +13,7 @@ import { FRAME as Gossip, ENTRY_PREFIX as MAP_PREFIX } from '../protocols/gossip
 import { FRAME as HyParView, OVERLAY_KEY } from '../protocols/hyparview/constants.ts'
 import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/constants.ts'
 import { FOUNDING_ENTRY, KIND as OVERLAY } from '../protocols/overlay/constants.ts'
+import { ABSENT_PREFIX, STORED_PREFIX } from '../protocols/overlay/stored-copies.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
 import { Kind as PointToPoint } from '../protocols/point-to-point/constants.ts'
 import { BACKLOGS_KEY, FRAME } from '../protocols/publish-subscribe/constants.ts'
@@ -100,6 +101,8 @@ describe('the documents', () => {
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,
+      `${STORED_PREFIX}<item>`,
+      `${ABSENT_PREFIX}<item>`,
       TAG_ENTRY,
       FOUNDING_ENTRY,
       DATAGRAM,

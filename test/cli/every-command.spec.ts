@@ -323,6 +323,8 @@ describe('every command, against a live node [slow]', () => {
     'gossip map': async (command) => {
       await command('flags', 'dark', 'true', ...data).exits(0, /true/)
       await inBothSessions(/dark +true/, 'flags')(command)
+      // The write would end with the temporary node.
+      await command('unheld', 'dark', 'true', ...sessions[1]!).exits(1, /abandoned 1 map write/)
     },
     'mcp serve': async (command) => {
       const served = command('--expose', 'worker', ...data)
