@@ -90,7 +90,11 @@ export const ENTRY = f.map({
   /** The fraction of the limit that the node keeps unused for failed participants. */
   reserved: f.optional(f.number(0, MAX_RESERVED)),
   /** True once the node has the limit's buckets, from its disk or from the mesh, or has founded the limit. */
-  informed: f.optional(f.flag)
+  informed: f.optional(f.flag),
+  /** True if the node stores the buckets. */
+  durable: f.optional(f.flag),
+  /** True once the node has begun a graceful stop. */
+  stopping: f.optional(f.flag)
 })
 
 /** The membership entry for a shared limit, with the quota that the node declares. */

@@ -39,6 +39,7 @@ export class RateLimitDriver implements LinkHandler {
   readonly #limits = new Map<string, RateLimiter>()
   readonly #stored: StoredBuckets
   readonly #leave: () => void
+  #hasHadPeers = false
 
   constructor(components: RateLimitDriverComponents) {
     this.#components = components
@@ -108,8 +109,9 @@ export class RateLimitDriver implements LinkHandler {
     return this.#limits.has(id)
   }
 
-  /** The used buckets that a stop would lose now. */
+  /** The used buckets that a stop would lose now. A node that has always been the whole mesh owes them to no other. */
   get unsaved(): number {
+    if (!this.#hasHadPeers) return 0
     return this.#limits.values().reduce((sum, { unsaved }) => sum + unsaved, 0)
   }
 
@@ -134,8 +136,11 @@ export class RateLimitDriver implements LinkHandler {
       const limit = this.#limits.get(key.slice(ENTRY_PREFIX.length))
       if (!limit?.isShared) return
       const { peer } = event.member.record
+      // The limit must know of an absence before it meets the participants that have started meanwhile.
+      limit.checkJoined()
       this.#sync(limit, new Map([[peer, this.#admits(peer, limit.definition.id) ? readRateEntry(value) : undefined]]))
-    } else if (event.kind === 'member-down') {
+    } else if (event.kind === 'member-up') this.#hasHadPeers = true
+    else if (event.kind === 'member-down') {
       const { peer } = event.member.record
       for (const limit of this.#limits.values()) {
         if (!limit.isShared) continue

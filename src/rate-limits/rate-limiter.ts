@@ -48,6 +48,8 @@ const BOUNDS = {
 const ANSWER_TIMEOUT_MS = 30_000
 /** How long a participant that stops looks for a successor whose entry is still on its way. */
 const SUCCESSOR_MS = 1_000
+/** A stop may lose a bucket that would be full within this time, so a limit per second or per minute never fails it. */
+const NEGLIGIBLE_REFILL_MS = 60_000
 /** A changed bucket is stored after this long. */
 const STORE_DELAY_MS = 1_000
 /** How long a call without a timeout waits for the node that stores the limit, and how often that is checked. */
@@ -89,7 +91,7 @@ export class RateLimiter {
     // The creation time distinguishes this run from earlier ones without stored state.
     const life = Math.floor(clock.now())
     const declared = { capacity, refillRate, burst }
-    this.#entry = { ...declared, life, since: life }
+    this.#entry = { ...declared, life, since: life, durable: components.stored.isDurable || undefined }
     const options = { self: membership.self.peer, life, id, definition: declared, ...BOUNDS }
     this.#machine = new LeaseBucket(options, clock.monotonic())
     this.#wakeup = new Wakeup(
@@ -123,13 +125,14 @@ export class RateLimiter {
     return ready.promise
   }
 
-  /** The used buckets that a stop would lose now, although the disk or another participant could have them. */
+  /** The buckets of a distributed limit that are neither stored nor on another node, and are not about to be full. */
   get unsaved(): number {
-    const { isAlone, isHandedOver, table } = this.#machine
-    const isKept = this.#components.stored.isDurable
-      ? !this.#hasSaveFailed || (!isAlone && isHandedOver)
-      : isAlone || isHandedOver
-    return isKept ? 0 : table.buckets().reduce((count) => count + 1, 0)
+    const { isKeptElsewhere, table } = this.#machine
+    const isStored = this.#components.stored.isDurable && !this.#hasSaveFailed
+    if (!this.definition.distributed || isStored || isKeptElsewhere) return 0
+    if (Math.round(fillTimeOf(table.quota)) <= NEGLIGIBLE_REFILL_MS) return 0
+    const negligible = (table.quota.refillRate * NEGLIGIBLE_REFILL_MS) / 1_000
+    return table.buckets().reduce((count, [, used]) => (used > negligible ? count + 1 : count), 0)
   }
 
   /** Restores the stored buckets. A distributed limit then calls `share`, which passes it the other participants. */
@@ -370,7 +373,9 @@ export class RateLimiter {
       this.handle({ kind: 'tick' })
       const fullAt = clock.now() + refillTimeOf(table.buckets(), table.quota)
       if (stored.isDurable) copies.holdUntil(ENTRY_PREFIX + this.definition.id, fullAt)
-      await withDeadline(membership.announced(this.#announce()), clock, { timeout: SUCCESSOR_MS }).catch(() => {})
+      // Of two participants that stop at once, at least one has the other's entry after this wait.
+      const announced = membership.announced(this.#announce({ stopping: true }))
+      await withDeadline(announced, clock, { timeout: SUCCESSOR_MS }).catch(() => {})
     }
     this.handle({ kind: 'leave' })
     await this.#until(() => this.#machine.isHandedOver)

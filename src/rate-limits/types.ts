@@ -65,9 +65,11 @@ export interface RateLimits {
   /**
    * Takes all of `tokens` (default 1) or none. A distributed limit answers once it is `ready`.
    *
-   * Rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst, or more than the reachable share for
-   * 11 minutes), `ERR_QUEUE_FULL` (10,000 waiting calls for the key, or 5,000,000 used keys), `ERR_NOT_JOINED`,
-   * `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED` or `ERR_CONFIG`.
+   * Rejects with `ERR_NOT_JOINED` if the limit is distributed and the node does not join within `timeout`, by default
+   * 5 s. Also rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst, or more than the reachable
+   * share for 11 minutes), `ERR_QUEUE_FULL` (10,000 waiting calls for the key, 1,000,000 for the limit, or 5,000,000 keys
+   * whose buckets are not full), `ERR_TIMEOUT` (also while the only node that stores the limit is away), `ERR_ABORTED`,
+   * `ERR_STOPPED` or `ERR_CONFIG`.
    */
   acquire(id: string, tokens?: number, options?: AcquireOptions): Promise<Acquired>
   get(id: string): RateLimit | undefined

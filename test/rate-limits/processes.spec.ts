@@ -54,6 +54,7 @@ describe('rate limits shared between processes', () => {
     await share(seed, limits)
     await old.stop()
     assert.deepEqual([await remaining(seed, 'ada', 30), await remaining(seed, 'bob', 30)], [16, 28])
+    await assert.rejects(seed.stop(), { code: 'ERR_ABANDONED', details: { rateLimitKeys: 2 } })
   })
 
   it('keep a used-up quota when the seed restarts without a disk', async () => {
@@ -67,6 +68,8 @@ describe('rate limits shared between processes', () => {
     await using restarted = await createNode({ listen })
     await share(restarted, limits)
     assert.equal((await restarted.rateLimits.acquire('daily')).granted, false)
+    await restarted.stop()
+    await assert.rejects(other.stop(), { code: 'ERR_ABANDONED', details: { rateLimitKeys: 1 } })
   })
 
   it('apply the lower quota until its node has stopped [slow]', async () => {

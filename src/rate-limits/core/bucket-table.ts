@@ -29,6 +29,8 @@ export class BucketTable {
   #isRestored = false
   /** Whether the table holds the limit's history, because this node has founded the limit or has a full copy. */
   isInformed = false
+  /** Increases whenever a bucket loses tokens. */
+  version = 0
   /** If the driver sets it, it collects the keys whose buckets have lost tokens. */
   changed: Set<string> | undefined
 
@@ -110,6 +112,7 @@ export class BucketTable {
 
   take(key: string, tokens: number, share: number): void {
     this.#set(key, this.#inflow + this.used(key) + tokens / share)
+    this.version++
   }
 
   /** Adds what another table knows, with at most `most` used tokens per key. Returns true if that changed a bucket. */
@@ -117,7 +120,10 @@ export class BucketTable {
     let isChanged = false
     for (const [key, given] of buckets) {
       const used = Math.min(given, most)
-      if (used <= this.used(key) + ROUNDING) continue
+      const added = used - this.used(key)
+      if (added <= ROUNDING) continue
+      // A debit takes at least one token. A small difference is only the refill during the copy's transfer.
+      if (added >= 0.5) this.version++
       this.#set(key, this.#inflow + used)
       isChanged = true
     }

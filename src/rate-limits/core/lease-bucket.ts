@@ -26,6 +26,8 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   /** The id of the latest session. It starts from the time of creation, so that an earlier run's ids do not recur. */
   #session: number
   #reserved = 0
+  /** The version of the table when a participant last stopped with all the buckets on its disk. */
+  #storedVersion: number | undefined
   /** When the next `tick` is due, in monotonic ms. It may be early but never late. */
   wakeAt = Number.POSITIVE_INFINITY
 
@@ -52,9 +54,15 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     return this.#role.isHandedOver
   }
 
-  /** Whether no other live node takes part. */
-  get isAlone(): boolean {
-    return this.#state.participants.isAlone
+  /** Whether another node has all the buckets, and either keeps running or stores them. */
+  get isKeptElsewhere(): boolean {
+    const { table, participants } = this.#state
+    if (!table.hasHistory || table.version === this.#storedVersion) return true
+    for (const peer of participants.others()) {
+      const { durable, stopping } = participants.get(peer)!
+      if ((durable || !stopping) && this.#role.isCopiedTo(peer)) return true
+    }
+    return false
   }
 
   get table(): Pick<BucketTable, 'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'changed'> {
@@ -91,6 +99,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
         state.isSettled = true
         return false
       case 'unsettle':
+        if (state.isSettled) participants.away(now)
         state.isSettled = false
         participants.up(self, { life: state.options.life, since: input.since })
         return true
@@ -100,9 +109,12 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       case 'sharer':
         if (input.peer !== self) participants.up(input.peer, input)
         return true
-      case 'gone':
+      case 'gone': {
+        const { durable, stopping } = participants.get(input.peer) ?? {}
+        if (durable && stopping && this.#role.isCopiedTo(input.peer)) this.#storedVersion = state.table.version
         participants.down(input.peer, input.left, now)
         return true
+      }
       case 'message':
         this.#role.receive(input.from, input.message, now)
         // The first frame of a session can tell of departures.

@@ -27,6 +27,8 @@ export interface Participation {
   /** The quota that it declares. Default: this node's. */
   quota?: Quota | undefined
   reserved?: number | undefined
+  durable?: boolean | undefined
+  stopping?: boolean | undefined
 }
 
 export type LeaseInput =

@@ -69,6 +69,10 @@ export class LimitOwner implements Role {
     return this.#held.length === 0 && !this.#awaitsSession() && this.#replicas.values().every(({ isIdle }) => isIdle)
   }
 
+  isCopiedTo(peer: string): boolean {
+    return this.#replicas.get(peer)?.isIdle === true
+  }
+
   ask(ask: Ask): void {
     this.#requests.add(this.#state.self, ask)
   }

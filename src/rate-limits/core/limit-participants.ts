@@ -15,6 +15,8 @@ interface Sharer extends Participation {
   mark: number
   /** The sequence number of its arrival. A node that returns while it still counts keeps the number. */
   arrival: number
+  /** How often this node had been away when it first met this incarnation. */
+  metAfter: number
 }
 
 interface LostSharer extends Sharer {
@@ -22,8 +24,11 @@ interface LostSharer extends Sharer {
   departure: number
   /** The share that it may still be using behind a partition. */
   share: number
-  /** When it stops counting, in monotonic ms. */
+  /** When it was declared dead, and when it stops counting, in monotonic ms. */
+  lostAt: number
   until: number
+  /** The number of this node's absence, if that may be the only reason for the loss. */
+  missedIn?: number
 }
 
 /**
@@ -33,6 +38,11 @@ interface LostSharer extends Sharer {
  * Invariant: `count` is at least the size of every group of counted nodes that this node saw alive at the same time.
  * The shares of such a group therefore sum to at most 1, however it is partitioned. A node that replaces a failed one
  * does not raise `count`, so repeated crashes do not shrink a survivor's share.
+ *
+ * The exception is a node that was itself away, because it cannot tell a failure from a graceful stop that it has missed.
+ * It forgets the participants that it lost in that absence once it meets a new one. The mesh has then gone on without this
+ * node, and withholds the shares of the failures that it saw. Participants from before the absence prove nothing, because
+ * they may have been cut off at the same time.
  */
 export class LimitParticipants {
   readonly #options: LeaseBucketOptions
@@ -41,6 +51,8 @@ export class LimitParticipants {
   /** The marks of the latest participants to leave gracefully, oldest first. */
   readonly #departed = new Set<number>()
   #sequence = 0
+  #absences = 0
+  #awayAt = Number.NEGATIVE_INFINITY
   #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
   #reserved = 0
@@ -107,6 +119,11 @@ export class LimitParticipants {
     return this.#live.has(peer)
   }
 
+  /** What a live participant has announced. */
+  get(peer: string): Participation | undefined {
+    return this.#live.get(peer)
+  }
+
   /** Whether the participant has failed or is cut off, as opposed to having left. */
   isLost(peer: string): boolean {
     return this.#lost.has(peer)
@@ -116,10 +133,12 @@ export class LimitParticipants {
   up(peer: string, participation: Participation): void {
     const { life, quota = this.#options.definition } = participation
     const mark = memberHash(peer, String(life)) >>> 0
-    const arrival = (this.#live.get(peer) ?? this.#lost.get(peer))?.arrival ?? this.#sequence++
+    const known = this.#live.get(peer) ?? this.#lost.get(peer)
+    const arrival = known?.arrival ?? this.#sequence++
+    const metAfter = known?.mark === mark ? known.metAfter : this.#absences
     this.#departed.delete(mark)
     this.#lost.delete(peer)
-    this.#live.set(peer, { ...participation, quota, mark, arrival })
+    this.#live.set(peer, { ...participation, quota, mark, arrival, metAfter })
     this.#derive()
   }
 
@@ -131,9 +150,24 @@ export class LimitParticipants {
     if (left) this.#addDeparted(sharer.mark)
     else if (!this.#departed.has(sharer.mark)) {
       const until = now + Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
-      this.#lost.set(peer, { ...sharer, departure: this.#sequence++, share: 1 / this.#count, until })
+      const lost = { ...sharer, departure: this.#sequence++, share: 1 / this.#count, lostAt: now, until }
+      this.#lost.set(peer, lost)
+      this.#noteIfMissed(lost)
     }
     this.#derive()
+  }
+
+  /** This node has lost the mesh, or has woken from a sleep. */
+  away(now: number): void {
+    this.#absences++
+    this.#awayAt = now
+    for (const lost of this.#lost.values()) this.#noteIfMissed(lost)
+  }
+
+  /** A node that is cut off loses its peers just before it notices, and a node that wakes loses them just after. */
+  #noteIfMissed(lost: LostSharer): void {
+    if (lost.metAfter < this.#absences && Math.abs(lost.lostAt - this.#awayAt) <= NOTICE_MS)
+      lost.missedIn ??= this.#absences
   }
 
   /** Takes note of departures that another node has seen. */
@@ -159,6 +193,9 @@ export class LimitParticipants {
 
   #derive(): void {
     const live = [...this.#live.values()]
+    const newest = live.reduce((most, { metAfter }) => Math.max(most, metAfter), 0)
+    for (const [peer, { missedIn }] of this.#lost)
+      if (missedIn !== undefined && missedIn <= newest) this.#lost.delete(peer)
     const lost = [...this.#lost.values()]
     const peak = peakOf(live, lost)
     this.#forgetAt = Math.min(...lost.map(({ until }) => until))

@@ -45,6 +45,10 @@ export class LimitSharer implements Role {
     return this.#session.waitingSince + patienceOf(this.#state.table.quota)
   }
 
+  isCopiedTo(): boolean {
+    return this.#session.isIdle
+  }
+
   ask(ask: Ask): void {
     this.#asks.set(ask.key, ask)
   }

@@ -30,6 +30,8 @@ export interface Role {
   readonly isHandedOver: boolean
   /** When the role next has work, as of the last `flush`. */
   readonly wakeAt: number
+  /** Whether the live participant has all of this node's buckets, or gets them from the owner. */
+  isCopiedTo(peer: string): boolean
   /** Submits this node's own ask. */
   ask(ask: Ask): void
   receive(from: string, message: RateMessage, now: number): void

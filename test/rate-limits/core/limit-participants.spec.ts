@@ -36,6 +36,24 @@ describe('LimitParticipants', () => {
     late.down('b', false, 0)
     assert.deepEqual([early.parts, late.parts], [1, 1])
   })
+
+  it('forgets the nodes that it lost while it was away once it meets a new one, but not a failure that it saw', () => {
+    const sharers = participants(86_400)
+    const peers = ['seen', 'before', 'after', 'returns']
+    for (const peer of peers) sharers.up(peer, { life: 1, since: 1 })
+    sharers.down('seen', false, 0)
+    sharers.down('before', false, 3_600_000)
+    sharers.away(3_601_000)
+    for (const peer of ['after', 'returns']) sharers.down(peer, false, 3_602_000)
+    const lost = (): string[] => [...peers, 'new'].filter((peer) => sharers.isLost(peer))
+    sharers.up('returns', { life: 1, since: 2 })
+    assert.deepEqual(lost(), ['seen', 'before', 'after'])
+    sharers.up('new', { life: 2, since: 2 })
+    assert.deepEqual(lost(), ['seen'])
+    sharers.down('new', false, 3_603_000)
+    sharers.up('newer', { life: 3, since: 3 })
+    assert.deepEqual(lost(), ['seen', 'new'])
+  })
 })
 
 describe('quotas', () => {

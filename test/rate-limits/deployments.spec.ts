@@ -1,0 +1,207 @@
+import assert from 'node:assert/strict'
+import type { Node, RateLimitOptions } from '../../src/index.ts'
+import { assemble } from '../../src/node/assemble.ts'
+import { resolveSimulatedConfig } from '../../src/testing/node-config.ts'
+import { World } from '../../src/testing/world.ts'
+
+const ID = 'quota'
+const DAILY = { capacity: 30, refillRate: 30 / 86_400, distributed: true }
+
+function abandoned(rateLimitKeys: number): object {
+  return { code: 'ERR_ABANDONED', details: { rateLimitKeys } }
+}
+
+/** Simulated hosts that bootstrap from `cloud`. Unlike in `createMesh`, a host without a disk restarts as a new node. */
+class Hosts implements AsyncDisposable {
+  readonly world = new World({ latency: [5, 20], disks: {} })
+  readonly #running = new Map<string, { label: string; node: Node }>()
+  readonly #disks: readonly string[]
+  #starts = 0
+
+  constructor(...disks: string[]) {
+    this.#disks = disks
+  }
+
+  async start(host: string, options: RateLimitOptions | null = DAILY): Promise<void> {
+    const { world } = this
+    const hasDisk = this.#disks.includes(host)
+    const label = hasDisk ? `${host}.disk` : `${host}.${++this.#starts}`
+    const slot = await world.place(label)
+    world.alias(host, label)
+    const bootstrap = host === 'cloud' ? [] : ['/memory/cloud']
+    const config = resolveSimulatedConfig({ name: host, listen: ['127.0.0.1:4001'], bootstrap, logger: false }, hasDisk)
+    const node = await this.run(assemble(config, hasDisk ? slot : { ...slot, disk: undefined, marks: undefined }))
+    this.#running.set(host, { label, node })
+    if (options !== null) await this.run(node.rateLimits.create(ID, options).ready)
+  }
+
+  /** Takes up to `most` single tokens, and returns how many were granted. */
+  take(host: string, key: string, most = 30): Promise<number> {
+    const { rateLimits } = this.#running.get(host)!.node
+    const calls = async (): Promise<number> => {
+      let count = 0
+      while (count < most && (await rateLimits.acquire(ID, 1, { key })).granted) count++
+      return count
+    }
+    return this.run(calls())
+  }
+
+  /** Stops the hosts at the same time. */
+  async stop(...hosts: string[]): Promise<void> {
+    const stopping = hosts.map((host) => this.#running.get(host)!)
+    const results = await this.run(Promise.allSettled(stopping.map(({ node }) => node.stop())))
+    await this.advance(50)
+    for (const { label } of stopping) this.world.crash(label)
+    for (const host of hosts) this.#running.delete(host)
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  label(host: string): string {
+    return this.#running.get(host)!.label
+  }
+
+  run<T>(promise: Promise<T>): Promise<T> {
+    return this.world.time.run(promise, 60_000)
+  }
+
+  advance(ms: number): Promise<void> {
+    return this.world.time.advance(ms)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const { label } of this.#running.values()) this.world.resume(label)
+    await this.run(Promise.all(this.#running.values().map(({ node }) => node.stop({ drain: false }))))
+  }
+}
+
+describe('the graceful stop of a node without a disk', () => {
+  for (const [disk, other] of [
+    ['cloud', 'office'],
+    ['office', 'cloud']
+  ] as const) {
+    it(`rejects if the ${other} host has granted tokens since the one with the disk stopped`, async () => {
+      await using hosts = new Hosts(disk)
+      for (const host of ['cloud', 'office']) await hosts.start(host)
+      await hosts.take(other, 'ann', 1)
+      await hosts.stop(disk)
+      assert.equal(await hosts.take(other, 'ann'), 29)
+      await assert.rejects(hosts.stop(other), abandoned(1))
+    })
+  }
+
+  for (const order of [
+    [['cloud'], ['office'], ['laptop']],
+    [['office'], ['cloud'], ['laptop']],
+    [['office', 'laptop'], ['cloud']],
+    [['cloud', 'office', 'laptop']]
+  ]) {
+    it(`resolves if a disk has all the buckets, in the order ${order.join(' then ')}`, async () => {
+      await using hosts = new Hosts('cloud')
+      for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)
+      await hosts.take('office', 'ann', 12)
+      for (const group of order) await hosts.stop(...group)
+      await hosts.start('cloud')
+      assert.equal(await hosts.take('cloud', 'ann'), 18)
+    })
+  }
+
+  it('rejects if the only other participant stops at the same time', async () => {
+    await using hosts = new Hosts()
+    for (const host of ['cloud', 'office']) await hosts.start(host)
+    await hosts.take('office', 'ann')
+    await assert.rejects(hosts.stop('cloud', 'office'), abandoned(1))
+  })
+
+  for (const asleep of [0, 20_000]) {
+    it(`rejects if the only other participant has slept for ${asleep} ms`, async () => {
+      await using hosts = new Hosts('laptop')
+      for (const host of ['cloud', 'laptop']) await hosts.start(host)
+      hosts.world.pause(hosts.label('laptop'))
+      await hosts.advance(asleep)
+      await hosts.take('cloud', 'bob', 1)
+      await assert.rejects(hosts.stop('cloud'), abandoned(1))
+    })
+  }
+
+  it('rejects in a script that is the only participant, unless its buckets are local or soon full', async () => {
+    await using hosts = new Hosts()
+    await hosts.start('cloud', null)
+    const script = async (options: RateLimitOptions): Promise<void> => {
+      await hosts.start('script', options)
+      for (const key of ['ann', 'bob']) await hosts.take('script', key)
+      await hosts.stop('script')
+    }
+    await assert.rejects(script(DAILY), abandoned(2))
+    await script({ ...DAILY, distributed: false })
+    await script({ ...DAILY, refillRate: 30 / 60 })
+  })
+
+  it('resolves if the node has always been the whole mesh', async () => {
+    await using hosts = new Hosts()
+    await hosts.start('cloud')
+    await hosts.take('cloud', 'ann')
+    await hosts.stop('cloud')
+  })
+})
+
+describe('a laptop that sleeps through a deployment', () => {
+  /** `offline` is how long the laptop runs without a network before it sleeps. */
+  async function sleepThrough(
+    hosts: Hosts,
+    others: string[],
+    offline: number,
+    deploy: () => Promise<void>
+  ): Promise<void> {
+    const { world } = hosts
+    const laptop = hosts.label('laptop')
+    const cut = offline > 0 ? others.map((host) => hosts.label(host)) : []
+    for (const label of cut) world.cut(laptop, label)
+    await hosts.advance(offline)
+    world.pause(laptop)
+    await hosts.advance(8_000)
+    await deploy()
+    await hosts.advance(120_000)
+    for (const label of cut) world.heal(laptop, label)
+    world.resume(laptop)
+    await hosts.advance(15_000)
+  }
+
+  const deployments: Record<string, [others: string[], groups: string[][]]> = {
+    'of the seed': [['cloud'], [['cloud']]],
+    'of two hosts in turn': [
+      ['cloud', 'office'],
+      [['office'], ['cloud']]
+    ],
+    'of two hosts at once': [['cloud', 'office'], [['cloud', 'office']]]
+  }
+  for (const [name, [others, groups]] of Object.entries(deployments)) {
+    for (const offline of [0, 30_000]) {
+      it(`${name} withholds nothing afterwards${offline > 0 ? ', if it went offline first' : ''}`, async () => {
+        await using hosts = new Hosts('laptop')
+        for (const host of [...others, 'laptop']) await hosts.start(host)
+        await hosts.take('cloud', 'ann', 12)
+        for (const night of [1, 2]) {
+          await sleepThrough(hosts, others, offline, async () => {
+            for (const group of groups) {
+              await hosts.stop(...group).catch((error) => assert.equal(error.code, 'ERR_ABANDONED'))
+              for (const host of group) await hosts.start(host)
+            }
+          })
+          for (const host of ['cloud', 'laptop']) assert.equal(await hosts.take(host, `${host}-${night}`), 30)
+        }
+        assert.equal(await hosts.take('cloud', 'ann'), 18)
+      })
+    }
+  }
+
+  it('leaves the share of a host that has crashed meanwhile withheld', async () => {
+    await using hosts = new Hosts('laptop')
+    for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)
+    await sleepThrough(hosts, [], 0, async () => {
+      hosts.world.pause(hosts.label('office'))
+      await hosts.advance(20_000)
+      await hosts.start('spare')
+    })
+    assert.equal(await hosts.take('laptop', 'bob'), 20)
+  })
+})
