@@ -20,7 +20,10 @@ const KINDS = {
     'map write',
     'Stop while a reachable peer has the map open, or give the node a dataDir. Open a map with `durable: false` if it may end with this node.'
   ],
-  rateLimitKeys: ['rate-limit key', `${WAIT_LONGER}, or give the node a dataDir.`]
+  rateLimitKeys: [
+    'rate-limit key',
+    'Stop while a reachable peer has created the rate limit too, or give the node a dataDir.'
+  ]
 } as const satisfies Record<string, readonly [noun: string, remedy: string]>
 
 /** Accepted work that is neither done, stored nor handed over, by kind. */

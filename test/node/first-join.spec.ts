@@ -78,6 +78,8 @@ describe('calls before the first join', () => {
     await using _seed = await early.openSeed(holder)
     assert.deepEqual(await contents, [[['beta', true]], ['eu']])
     assert.equal((await acquired).granted, false)
+    // The used-up quota would be abandoned by the last node to stop.
+    for (const node of [holder, early.node]) node.rateLimits.remove('model')
   })
 
   it('are completed by a graceful stop', async () => {
