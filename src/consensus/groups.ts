@@ -171,10 +171,15 @@ export class ConsensusGroups implements OrderingGroups {
   }
 
   withReaders<T>(name: string, wait: Wait, call: (client: OrderingClient, wait: Wait) => Promise<T>): Promise<T> {
+    if (name === CONTROL_PLANE && this.#isConfigured) this.#readers.request()
     if (name !== CONTROL_PLANE || this.#isConfigured || this.#readers.isReady) return this.withClient(name, wait, call)
     const result = this.#whenDiscovered(this.#publications, wait, call)
     if (this.#open.has(name)) this.#readers.request()
     return result
+  }
+
+  mayOrder(name: string): boolean {
+    return name !== CONTROL_PLANE || this.#readers.isRequested
   }
 
   onOpened(listener: (name: string) => unknown): void {

@@ -84,10 +84,13 @@ export class Subscriptions {
     return subscription
   }
 
-  /** Waits until the mesh has the announcement. The subscription stays open after `ERR_NOT_JOINED`. */
+  /**
+   * Waits until the mesh has the announcement. If the node cannot join, no other publisher is reachable, and the
+   * subscription is ready for the node's own.
+   */
   async #joined({ pattern, signal }: OpenSubscription, announced: Promise<void>): Promise<void> {
     const { membership, rendezvous } = this.#c
-    await Promise.all([announced, membership.whenJoined({ signal })])
+    await Promise.all([announced, membership.whenJoined({ signal })?.catch(() => signal.throwIfAborted())])
     await membership.announced(membership.version, { signal })
     await rendezvous.listed(pattern)
   }

@@ -91,12 +91,12 @@ for (const [name, coordinated] of Object.entries({ local: false, coordinated: tr
     it('does not run again if that would repeat a part or a commit, or if it catches the error', async () => {
       await using t = await setUp(coordinated)
       const calls = [
-        Array.fromAsync(t.client.stream('counter', 1_000, { type: 'late' })),
-        t.ask('upload', ReadableStream.from([1_000])),
-        t.ask('twice', 1_000),
-        t.ask('catching', 1_000)
+        Array.fromAsync(t.client.stream('counter', 6_000, { type: 'late' })),
+        t.ask('upload', ReadableStream.from([6_000])),
+        t.ask('twice', 6_000),
+        t.ask('catching', 6_000)
       ].map((call) => call.catch(({ code }) => code))
-      await t.mesh.advance(500)
+      await t.mesh.advance(3_000)
       await t.ask('count', 0)
       assert.deepEqual(await t.mesh.run(Promise.all(calls)), Array(4).fill('ERR_CONFLICT'))
       assert.deepEqual([t.runs, await t.total()], [5, 1])

@@ -165,6 +165,19 @@ async function createCutOff(options: { disks?: boolean } = {}) {
 describe('a node that has not joined', () => {
   const CHARGE = { type: 'charge' }
 
+  it('makes a subscription ready for its own publishers once the wait for the join has ended', async () => {
+    await using cut = await createCutOff()
+    const { mesh, agent } = cut
+    const began = mesh.now
+    const subscription = agent.subscribe('refunds')
+    const received = collect(subscription)
+    await subscription.ready
+    assert.ok(mesh.now - began >= 4_000)
+    await agent.publish('refunds', 1)
+    await mesh.advance(100)
+    assert.deepEqual(received, [1])
+  })
+
   it('fails the calls that depend on the mesh after a wait, and never makes them later', async () => {
     await using cut = await createCutOff()
     const { mesh, node, agent, remote, handled } = cut
@@ -181,7 +194,6 @@ describe('a node that has not joined', () => {
       agent.publish('orders', 8),
       agent.publish('orders', 9, AT_LEAST_ONCE),
       agent.publish('orders', 10, { waitFor: { subscribers: 1 } }),
-      agent.subscribe('refunds').ready,
       node.discover(),
       node.observe()
     ]

@@ -5,7 +5,6 @@ import { openInternals } from '../kit/node-internals.ts'
 import { numbers } from '../kit/numbers.ts'
 import { meetLate } from './late-meeting.ts'
 import { readAll, type Seen } from './loops.ts'
-import { opened } from './opened.ts'
 
 const MINUTE = 60_000
 const HOURS = 180 * MINUTE
@@ -26,7 +25,7 @@ async function publish(mesh: Mesh, ...values: unknown[]): Promise<void> {
 async function subscribe(mesh: Mesh, kinds = KINDS, node = SUBSCRIBER, name = 'reader'): Promise<Seen[]> {
   const agent = await mesh.nodes[node]!.agent(name)
   const subscriptions = kinds.map((kind) => agent.subscribe('orders', kind))
-  await Promise.all(subscriptions.map(opened))
+  await Promise.all(subscriptions.map(({ ready }) => ready))
   return subscriptions.map(readAll)
 }
 
@@ -187,7 +186,7 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       await using mesh = await meshOf(2, PUBLISHER)
       await isolate(mesh)
       const member = (await mesh.nodes[SUBSCRIBER]!.agent('former')).subscribe('orders', POOL)
-      await opened(member)
+      await member.ready
       await member.close()
       await heal(mesh)
       await publish(mesh, 0, 1)
@@ -230,7 +229,7 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
         if (isLate) await isolate(mesh, 7)
         // Broadcasts do not serve a leading wildcard.
         const subscription = reader.subscribe('*', { delivery })
-        await opened(subscription)
+        await subscription.ready
         const { data, gaps } = readAll(subscription)
         for (const [i, shop] of shops.entries()) await shop.publish('orders', i)
         await heal(mesh)

@@ -3,7 +3,6 @@ import type { MeshError, Message, Node, Subscription } from '../../src/index.ts'
 import type { Mesh, MeshOptions, SimulatedNodeOptions } from '../../src/testing/index.ts'
 import { eventsOf, withMesh } from '../agent/fixtures.ts'
 import { numbers } from '../kit/numbers.ts'
-import { opened } from './opened.ts'
 
 const ROTATION = { rotateAfter: 2_000, overlap: 2_000, clockSkew: 500 }
 const STRICT = { security: { ...ROTATION, policy: [{ type: 'pay', sign: true }] } }
@@ -19,7 +18,7 @@ function withNodes(count: number, work: (mesh: Mesh) => Promise<void>, more: Par
 
 async function subscribe(mesh: Mesh, i: number, options: object, name = 'ledger'): Promise<Subscription> {
   const subscription = (await mesh.run(mesh.nodes[i]!.agent(name))).subscribe('payments', options)
-  await mesh.run(opened(subscription))
+  await mesh.run(subscription.ready)
   return subscription
 }
 

@@ -37,6 +37,16 @@ export class OrderedReaders {
     })
   }
 
+  /** Whether a node of the mesh publishes in total order through the control plane. */
+  get isRequested(): boolean {
+    const { membership } = this.#components
+    return (
+      this.#timer !== undefined ||
+      this.isReady ||
+      [...membership.members()].some(({ entries }) => entries.has(PUBLISHING_KEY))
+    )
+  }
+
   request(): void {
     if (this.#timer !== undefined || this.isReady) return
     const { clock, membership } = this.#components

@@ -18,6 +18,8 @@ export interface OrderingGroups {
   withClient<T>(name: string, wait: Wait, call: (client: OrderingClient, wait: Wait) => Promise<T>): Promise<T>
   /** Like `withClient`, and first has the other nodes open a discovered control plane, so that subscribers read it. */
   withReaders<T>(name: string, wait: Wait, call: (client: OrderingClient, wait: Wait) => Promise<T>): Promise<T>
+  /** Whether a group may be ordering publications. Most meshes use the control plane only for other work. */
+  mayOrder(name: string): boolean
   /** Calls the listener for each group opened later. It may return a promise that resolves once it reads the log. */
   onOpened(listener: (name: string) => unknown): void
 }

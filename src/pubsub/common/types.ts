@@ -257,7 +257,7 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
   readonly pattern: string
   /**
    * Resolves once later publications from all reachable nodes will be received. Rejects with `ERR_ABORTED` if closed
-   * first. After `ERR_NOT_JOINED`, or `ERR_NO_QUORUM` for a consensus group out of reach, the subscription stays open.
+   * first. After `ERR_NO_QUORUM`, for a group of total order that is out of reach, the subscription stays open.
    */
   readonly ready: Promise<void>
   /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */

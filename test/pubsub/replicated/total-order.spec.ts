@@ -230,6 +230,16 @@ describe('total order of publications', () => {
     for (const { got } of all) assert.deepEqual(got.get('news.a'), ['1 after'])
   })
 
+  it('makes `ready` depend on the control plane only once a node publishes through it', async () => {
+    mesh = await createMesh({ nodes: 3, disks: true, controlPlane: { voters: [0] } })
+    const agents = await Promise.all([1, 2].map((i) => mesh.nodes[i]!.agent('agent')))
+    mesh.partition([0], [2])
+    await agents[1]!.subscribe('news').ready
+    await agents[0]!.publish('news', 'first', { ordering: 'total' })
+    await mesh.advance(2_000)
+    await assert.rejects(agents[1]!.subscribe('news').ready, { code: 'ERR_NO_QUORUM' })
+  })
+
   it('is ready only once a late replica has answered', async () => {
     await start({ nodes: 4, seed: 47 })
     const agent = await mesh.nodes[3]!.agent('agent')

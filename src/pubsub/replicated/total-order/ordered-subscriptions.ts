@@ -82,7 +82,8 @@ export class OrderedSubscriptions {
   /** Follows `join`, and waits for the late groups. The subscription stays open after `ERR_NO_QUORUM`. */
   async started(subscription: OpenSubscription): Promise<void> {
     const { pattern, signal } = subscription
-    const waits = Array.from(this.#all.get(subscription) ?? [], ([group, started]) => {
+    const late = [...(this.#all.get(subscription) ?? [])].filter(([group]) => this.#c.ordering.groups.mayOrder(group))
+    const waits = late.map(([group, started]) => {
       const message =
         `The subscription to "${pattern}" would miss publications in total order, because no replica of the group "${group}" has answered. ` +
         'Start or connect one of its voters.'
