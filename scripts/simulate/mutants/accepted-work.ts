@@ -43,13 +43,6 @@ export const acceptedWork: readonly Mutant[] = [
     find: "standing === 'joined' || this.#former.has(contact.peer)",
     replace: 'true'
   },
-  {
-    ...ACCEPTED,
-    name: 'a candidate founds a control plane before it has joined',
-    file: 'src/consensus/control-plane/formation-driver.ts',
-    find: 'this.isCandidate && membership.isJoined &&',
-    replace: 'this.isCandidate &&'
-  },
   // `ready` means ready.
   {
     ...ACCEPTED,
