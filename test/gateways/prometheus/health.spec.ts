@@ -40,7 +40,8 @@ describe('health probes', () => {
     assert.equal(await get(early, '/readyz'), '503 joining')
     await early.stop()
     await using seed = await createNode({ observability, bootstrap, listen: [`/ip4/127.0.0.1/tcp/${port}`] })
-    assert.equal(await get(seed, '/readyz'), '200 ready')
+    // A seed without a disk first waits for former peers.
+    await until('the seed to be ready', async () => (await get(seed, '/readyz')) === '200 ready', 10_000)
   })
 
   it('report starting while the first agents wait for the control plane', async () => {
