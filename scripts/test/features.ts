@@ -21,6 +21,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   ],
   links: ['framing', 'flow', 'lanes', 'long-links', 'resumption'],
   membership: [
+    'absence',
     'slow-handshake',
     'membership',
     'remembered-peers',
@@ -102,6 +103,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   gossip: ['gossip', 'rumour'],
   contracts: ['contract', 'schema', 'small-heap'],
   agent: [
+    'refusals',
     'acceptance/agents',
     'handlers',
     'overflow',

@@ -10,8 +10,9 @@ const limits = { retention: { bytes: 8 * 2 ** 20 } }
 const LARGE = new Uint8Array(randomBytes(65_000))
 const WHOLE = { data: numbers(10), gaps: [] }
 
+/** The publisher is the seed, which stays joined while it is cut off. The subscriber is on the last node. */
 async function read(mesh: Mesh, pattern: string, options: SubscribeOptions): Promise<Seen> {
-  const subscription = (await mesh.nodes[0]!.agent('reader')).subscribe(pattern, options)
+  const subscription = (await mesh.nodes.at(-1)!.agent('reader')).subscribe(pattern, options)
   await subscription.ready
   return readAll(subscription)
 }
@@ -27,13 +28,13 @@ async function flood(shop: Agent, count: number, data: unknown, topic = (_: numb
 describe("budgets: a node's publication log", () => {
   for (const disks of [false, true]) {
     it(`keeps a quiet topic for subscribers that are cut off, ${disks ? 'on disk' : 'in memory'}`, async () => {
-      await using mesh = await createMesh({ nodes: [{}, { limits }], disks })
+      await using mesh = await createMesh({ nodes: [{ limits }, {}], disks })
       const quiet = [
         await read(mesh, 'app.orders', { from: 'now' }),
         await read(mesh, 'app.orders', { delivery: 'at-least-once' })
       ]
       const [flooded, both] = [await read(mesh, 'app.logs', { from: 'now' }), await read(mesh, '>', { from: 'now' })]
-      const shop = await mesh.nodes[1]!.agent('shop')
+      const shop = await mesh.nodes[0]!.agent('shop')
       await shop.publish('app.orders', 'first')
       await mesh.advance(1_000)
       mesh.partition([0], [1])
@@ -43,7 +44,7 @@ describe("budgets: a node's publication log", () => {
       await mesh.advance(1_000)
       mesh.heal()
       await mesh.advance(90_000)
-      const publisher = String(mesh.nodes[1]!.peerId)
+      const publisher = String(mesh.nodes[0]!.peerId)
       for (const from of ['start', { time: 0 }, { sequence: 1, publisher }] as const)
         quiet.push(await read(mesh, 'app.orders', { from }))
       const replay = await read(mesh, '>', { from: 'start' })
@@ -67,22 +68,22 @@ describe("budgets: a node's publication log", () => {
   })
 
   it('keeps a quiet topic for a durable subscriber through crashes of the publisher', async () => {
-    await using mesh = await createMesh({ nodes: [{}, { limits: { retention: { bytes: 65_536 } } }], disks: true })
+    await using mesh = await createMesh({ nodes: [{ limits: { retention: { bytes: 65_536 } } }, {}], disks: true })
     const open = () =>
       Promise.all(['orders', 'logs', 'unused'].map((name) => read(mesh, `app.${name}`, { durable: true, name })))
     await open()
-    await (await mesh.nodes[1]!.agent('shop')).publish('app.orders', 'first')
+    await (await mesh.nodes[0]!.agent('shop')).publish('app.orders', 'first')
     await mesh.advance(1_000)
-    mesh.crash(0)
+    mesh.crash(1)
     for (const _ of numbers(3)) {
-      const shop = await mesh.nodes[1]!.agent('shop')
+      const shop = await mesh.nodes[0]!.agent('shop')
       await flood(shop, 20, 'noise')
       await shop.publish('app.logs', 'noise', { durable: true })
       await mesh.advance(20)
-      mesh.crash(1)
-      await mesh.restart(1)
+      mesh.crash(0)
+      await mesh.restart(0)
     }
-    await mesh.restart(0)
+    await mesh.restart(1)
     const [quiet, flooded, unused] = await open()
     await mesh.advance(20_000)
     assert.deepEqual(quiet, { data: numbers(3).flatMap(() => numbers(10)), gaps: [] })
