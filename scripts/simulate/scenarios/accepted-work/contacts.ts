@@ -108,6 +108,10 @@ export class Contacts {
     )
     const isSeed = hosts[process.host]!.bootstrap.length === 0
     if (circle.size > 1) return isSeed || (process.hasDisk && former !== undefined) || topology === 'mutual'
+    // The peers stay with a running seed, so none dials a second process that starts beside it.
+    const isBeside = ({ host, startedAt, stoppedAt }: Process): boolean =>
+      host === process.host && startedAt < process.startedAt && stoppedAt > process.startedAt
+    if (isSeed && this.#processes.some(isBeside)) return true
     // A restarted seed finds the peers that it has stored, and is found by those that list it.
     const willMeet = ([other, { since, until }]: [Process, Contact]): boolean =>
       other.wasActive(process.startedAt, this.#now()) &&
