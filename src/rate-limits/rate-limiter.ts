@@ -106,7 +106,7 @@ export class RateLimiter {
     return this.definition.distributed && this.#isRestored && !this.#closing.signal.aborted
   }
 
-  /** After it has rejected with `ERR_NOT_JOINED` or `ERR_TIMEOUT`, the next read waits anew. */
+  /** After it has rejected with `ERR_NOT_JOINED` or `ERR_TIMEOUT`, the next read starts a new wait. */
   get ready(): Promise<void> {
     if (this.#ready !== undefined) return this.#ready.promise
     const ready = Promise.withResolvers<void>()

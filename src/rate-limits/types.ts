@@ -19,7 +19,7 @@ export interface RateLimit
   /**
    * Resolves once `acquire()` answers from the limit's true state. Rejects with `ERR_STOPPED`, `ERR_NO_SUCH_BUCKET` if it
    * is removed first, or for a distributed limit with `ERR_NOT_JOINED`, or `ERR_TIMEOUT` while the only node that stores
-   * it is away. After those two, reading it again waits anew.
+   * it is away. After those two, reading it again starts a new wait.
    */
   readonly ready: Promise<void>
 }

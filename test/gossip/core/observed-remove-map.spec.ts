@@ -40,7 +40,7 @@ const copyOf = (map: ObservedRemoveMap): ObservedRemoveMap => merge(new Observed
 const WRITERS = ['a/1/1', 'b/1/2', 'c/1/3'] as const
 const step = fc.record({
   at: fc.constantFrom(0, 1, 2),
-  deed: fc.constantFrom('set', 'set', 'delete', 'hear', 'merge', 'age'),
+  action: fc.constantFrom('set', 'set', 'delete', 'hear', 'merge', 'age'),
   key: fc.constantFrom('x', 'y', 'z'),
   /** Clocks are arbitrary. */
   time: fc.integer({ min: 0, max: 5 }),
@@ -52,14 +52,14 @@ const history = fc.array(step, { maxLength: 40 })
 function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]) {
   const maps = WRITERS.map(() => new ObservedRemoveMap())
   const changes: MapChange[] = []
-  for (const [i, { at, deed, key, time, other }] of steps.entries()) {
+  for (const [i, { at, action, key, time, other }] of steps.entries()) {
     const map = maps[at]!
-    if (deed === 'merge') merge(map, maps[other % maps.length]!)
-    else if (deed === 'age') map.context.age()
-    else if (deed === 'hear') {
+    if (action === 'merge') merge(map, maps[other % maps.length]!)
+    else if (action === 'age') map.context.age()
+    else if (action === 'hear') {
       if (changes.length > 0) map.join(changes[other % changes.length]!)
     } else {
-      const change = map.write(WRITERS[at]!, key, deed === 'set' ? value(i) : undefined, time)
+      const change = map.write(WRITERS[at]!, key, action === 'set' ? value(i) : undefined, time)
       if (change !== undefined) changes.push(change)
     }
   }

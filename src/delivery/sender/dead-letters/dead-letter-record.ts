@@ -32,7 +32,7 @@ export interface DeadLetterHeader {
   owners?: readonly string[] | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
-  /** Set if the letter must not be evicted. Releases up to 0.5.0 do not write it. */
+  /** Set if the letter must not be evicted. Older stored letters lack it. */
   pinned?: boolean | undefined
 }
 
