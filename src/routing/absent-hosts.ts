@@ -40,7 +40,7 @@ interface AbsentHost {
 export class AbsentHosts {
   readonly #components: AbsentHostsComponents
   readonly #hosts = new Map<string, AbsentHost>()
-  /** Dead members that this node has never had a link with, as in a sparse overlay. No call waits for them. */
+  /** Dead members that no call waits for: this node is draining, or has never had a link with them, as in a sparse overlay. */
   readonly #unawaited = new Map<string, AbsentHost>()
   readonly #waiters: HostWaiters
   #isCheckDue = false
@@ -62,6 +62,7 @@ export class AbsentHosts {
     const host = this.#hosts.get(peer)
     const awayAt = (): number => (isAway(reconnections.stateOf(peer)) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
     host?.expiry?.cancel()
+    if (state === 'gone' && host !== undefined && reconnections.isGivenUp(peer)) this.#unawaited.set(peer, host)
     if (state === 'gone') this.#hosts.delete(peer)
     else if (state === 'up' && host !== undefined)
       host.expiry = afterStall(clock, announceTimeout, awayAt, () => this.#hosts.delete(peer))
@@ -86,8 +87,8 @@ export class AbsentHosts {
   #tableFor(peer: string): Map<string, AbsentHost> | undefined {
     const { reconnections, membership } = this.#components
     if (reconnections.isReconnecting(peer)) return this.#hosts
-    const isUnawaited = membership.member(peer)?.state === 'dead' && reconnections.stateOf(peer) !== 'gone'
-    return isUnawaited ? this.#unawaited : undefined
+    const mayReturn = reconnections.stateOf(peer) !== 'gone' || reconnections.isGivenUp(peer)
+    return mayReturn && membership.member(peer)?.state === 'dead' ? this.#unawaited : undefined
   }
 
   /** A host may announce thousands of agents at once. */

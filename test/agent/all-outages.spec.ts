@@ -58,6 +58,20 @@ describe('calls to all instances', () => {
     return results.map(({ reply, error }) => error?.code ?? reply!.data)
   }
 
+  it('fail for an absent instance that a draining caller no longer waits for', async () => {
+    await cutOff()
+    const outcomes: unknown[] = []
+    admin.receive('finish', async () => {
+      await mesh.sleep(8_000)
+      outcomes.push(await sendToAll('late', { timeout: 2_000 }), await gatherAll())
+    })
+    await admin.send('admin', null, { type: 'finish', delivery: 'at-most-once' })
+    await mesh.advance(100)
+    await mesh.run(mesh.nodes[0]!.stop({ timeout: 50_000 }))
+    assert.match(String(outcomes[0]), /^ERR_/)
+    assert.match(String(outcomes[1]), /^1,ERR_|^ERR_\w+,1$/)
+  })
+
   it('reach a reconnecting instance on its return, in every mode', async () => {
     await cutOff()
     const sending = Object.entries(MODES).map(([name, options]) => sendToAll(name, options))

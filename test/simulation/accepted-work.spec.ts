@@ -42,7 +42,8 @@ describe('generated programs with default options', () => {
   })
 
   it('use every pattern, and meet every kind of disturbance [slow]', async function () {
-    this.timeout(240_000)
+    // The mutants run beside it, in processes of their own.
+    this.timeout(900_000)
     const notes = await play(6, 50)
     for (const pattern of REACHED) {
       assert.ok(

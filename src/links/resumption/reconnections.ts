@@ -91,6 +91,8 @@ export class Reconnections {
   readonly #options: ReconnectionsOptions
   readonly #contacts = new BoundedMap<string, Contact>(MAX_PEERS)
   readonly #gone = new BoundedSet<string>(MAX_PEERS)
+  /** The peers that a drain has stopped waiting for. */
+  readonly #givenUp = new Set<string>()
   readonly #absent = new Map<string, Reconnection>()
   /** The peers that are absent or have a suspended channel, with the time of their first review. */
   readonly #watched = new Map<string, number>()
@@ -149,6 +151,11 @@ export class Reconnections {
     if (this.#gone.has(peer)) return 'gone'
     const { clock, host } = this.#options
     return this.contactWith(peer)?.isSilent(clock.monotonic()) && host.isConnected(peer) ? 'silent' : 'up'
+  }
+
+  /** Whether the peer is `gone` only because this node is draining. It may still return. */
+  isGivenUp(peer: string): boolean {
+    return this.#givenUp.has(peer)
   }
 
   /** Whether the state is `reconnecting` or `overdue`. It reads no clock, so it suits the path of each message. */
@@ -266,6 +273,8 @@ export class Reconnections {
 
   /** Ends the peer's suspended links. Its other links end with their connection. */
   gone(peer: string, reason: GoneReason): void {
+    if (reason === 'timeout' && this.#isDraining) this.#givenUp.add(peer)
+    else this.#givenUp.delete(peer)
     if (reason === 'restarted') this.#gone.delete(peer)
     else if (reason !== 'limit') this.#gone.add(peer)
     // The new process may have sent its hello already.
