@@ -16,7 +16,7 @@ export class RateLimits implements Pattern {
   readonly #program: Program
   /** The processes whose limit has been ready or has granted tokens. */
   readonly #members: Process[] = []
-  readonly #granted = new Map<string, number>()
+  readonly #grants: { key: string; at: number; count: number }[] = []
   /** How often the quota has had to start afresh. */
   #foundings = 0
 
@@ -49,18 +49,26 @@ export class RateLimits implements Pattern {
     const program = this.#program
     const key = program.chance.pick(USERS)
     const granted = await this.#acquire(process, key, 1 + program.chance.below(CAPACITY / 2))
-    const total = (this.#granted.get(key) ?? 0) + granted
-    this.#granted.set(key, total)
+    this.#grants.push({ key, at: program.now, count: granted })
+    const total = this.#grantedBy(key, program.now)
     // The documented bound lets each node store one token, and the refill of a run is less than one.
     const quota = CAPACITY + program.plan.hosts.length
     if (total <= quota) return
     const absences = program.processes.flatMap(({ sleeps }) =>
       sleeps.filter(({ from }) => from < program.now - 600_000)
     )
+    // A stop that has rejected with a count of keys has lost the grants up to then.
+    const abandoning = program.processes.filter(({ abandoned }) => abandoned['rateLimitKeys'] !== undefined)
+    const lost = Math.max(0, ...abandoning.map(({ stoppedAt }) => this.#grantedBy(key, stoppedAt)))
     const isExcused =
+      program.excuse('abandoned', total <= quota + lost) ||
       program.excuse('last-copy', total <= quota * this.#foundings) ||
       program.excuse('long-absence', total <= quota * (this.#foundings + absences.length))
     program.must(isExcused, 'a quota is not exceeded', { key, total, foundings: this.#foundings })
+  }
+
+  #grantedBy(key: string, time: number): number {
+    return this.#grants.reduce((sum, grant) => (grant.key === key && grant.at <= time ? sum + grant.count : sum), 0)
   }
 
   async probe(process: Process): Promise<void> {
