@@ -146,7 +146,8 @@ describe('remembered peers [slow]', () => {
     const [listen] = await at('probes')
     const logger = { debug: log, info: log, warn: log, error: log }
     const seed = await start('seed', { logger, observability: { listen } })
-    assert.equal((await fetch(`http://${listen}/readyz`)).status, 200)
+    // It first gives its former peers a few seconds to connect.
+    await until('the seed to be ready', async () => (await fetch(`http://${listen}/readyz`)).status === 200, 10_000)
     await sleep(SEARCH_MS)
     assert.deepEqual([names(seed), names(stranger), lines], [[], [], []])
   })
