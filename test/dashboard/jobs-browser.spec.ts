@@ -68,7 +68,11 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     assert.equal(await page.locator('main img').count(), 0)
   })
 
-  after(() => stack.disposeAsync())
+  after(async () => {
+    // The tests leave unfinished work, and closing the dashboard would drain its node.
+    await node.stop({ drain: false })
+    await stack.disposeAsync()
+  })
 
   it('lists ordinary jobs without a control plane, and says how to start one', async () => {
     front.send('worker', SECRET, { id: 'hung', type: 'hang' }).catch(() => {})

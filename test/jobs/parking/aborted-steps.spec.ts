@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { numbers } from '../../kit/numbers.ts'
 import { hang } from '../replay/kit.ts'
 import { parkingMesh } from './kit.ts'
 
@@ -56,9 +57,11 @@ describe("a key's next job [slow]", function () {
     await using kit = await started('cancel', 900_000, 1, false)
     kit.mesh.crash(kit.worker)
     await kit.replaceLeader()
-    await Promise.all([kit.send('new', KEYED), kit.send('other', { key: 'other' }), kit.send('plain')])
+    // Some of the other jobs may be sent to the dead worker before its death is known.
+    const others = numbers(12).flatMap((i) => [kit.send(`other-${i}`, { key: `other-${i}` }), kit.send(`plain-${i}`)])
+    await Promise.all([kit.send('new', KEYED), ...others])
     await kit.mesh.advance(1_000)
-    assert.deepEqual(kit.writes.toSorted(), ['other', 'plain'])
+    assert.deepEqual(new Set(kit.writes.map((id) => id.split('-')[0])), new Set(['other', 'plain']))
     await kit.result('new', 4_500)
   })
 
