@@ -759,14 +759,16 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     }
   }
 
-  /** A job that has passed the hold of a failing pool must not make its retry, even if that is due. */
+  /** A job that has passed the hold of a failing pool must not make its retry, which may be due by the time it runs. */
   #announceWake(send: JobSend, peer: string): void {
     const { clock, stalls } = this.#components.sending
     const now = Math.floor(clock.now())
     if (send.kept?.[0] !== peer) this.keepers.release(send, false)
-    if ((send.retryAt ?? 0) <= now) {
-      send.skipsRetry &&= stalls.held.applies(send.template, send)
-      send.retryAt = send.skipsRetry ? now + OUTAGE_HOLD_MS : undefined
+    if (send.skipsRetry && stalls.held.applies(send.template, send))
+      send.retryAt = Math.max(send.retryAt ?? 0, now + OUTAGE_HOLD_MS)
+    else if ((send.retryAt ?? 0) <= now) {
+      send.skipsRetry = false
+      send.retryAt = undefined
     }
     const { retryAt, draft, row } = send
     const kept = (send.kept !== undefined && !this.keepers.wakers.has(row)) || undefined
