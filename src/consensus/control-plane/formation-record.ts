@@ -18,7 +18,8 @@ export async function readFormationRecord(store: Store): Promise<FormationRecord
 }
 
 export function writeFormationRecord(store: Store, record: FormationRecord): Promise<void> {
-  return store.write([{ key: KEY, value: pack(record) }])
+  const phase = record.phase === 'seen' ? 'joined' : record.phase
+  return store.write([{ key: KEY, value: pack({ ...record, phase }) }])
 }
 
 /**

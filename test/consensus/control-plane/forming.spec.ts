@@ -183,6 +183,20 @@ describe('controlPlane.expect', () => {
     })
   }
 
+  it('founds no second group after a power cut that came just after it first saw one', async () => {
+    await using cluster = new Cluster()
+    const a = await cluster.start('a', ONE)
+    await cluster.advance(3_000)
+    const id = idOf(a)
+    const b = await cluster.start('b', ONE)
+    await cluster.until('b has a peer', () => b.node.peers().length > 0)
+    await cluster.advance(500)
+    for (const label of 'ab') cluster.crash(label)
+    const restarted = await cluster.start('b', { ...ONE, bootstrap: [] })
+    await cluster.advance(20_000)
+    assert.deepEqual([idOf(restarted), restarted.node.controlPlane().role], [id, 'standby'])
+  })
+
   it('tells a client that its control plane was wiped and founded again', async () => {
     await using cluster = new Cluster()
     await cluster.start('a', ONE)

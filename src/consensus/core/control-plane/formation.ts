@@ -2,10 +2,19 @@
 
 import type { Proposal } from '../../../../protocols/consensus/messages.ts'
 
-/** The durable state. It must be on disk before it is announced, and `joined` is final. */
+/**
+ * The durable state. It must be on disk before it is announced, and `joined` is final.
+ *
+ * In the phase `seen`, the node has found one group and waits in case a second one appears. After a restart it might
+ * see no group and found its own, so this phase is stored as `joined`.
+ */
 export type FormationRecord =
   | { readonly phase: 'idle' }
-  | { readonly phase: 'accepted' | 'confirmed' | 'joined'; readonly id: string; readonly voters: readonly string[] }
+  | {
+      readonly phase: 'accepted' | 'confirmed' | 'seen' | 'joined'
+      readonly id: string
+      readonly voters: readonly string[]
+    }
 
 /** What another node announces. */
 export interface FormationPeer {
@@ -78,20 +87,24 @@ export class Formation {
   /** The proposal to announce. */
   get proposal(): Proposal | undefined {
     const record = this.#record
-    if (record.phase === 'idle' || record.phase === 'joined') return undefined
+    if (record.phase !== 'accepted' && record.phase !== 'confirmed') return undefined
     return { id: record.id, founders: record.voters, confirmed: record.phase === 'confirmed' }
   }
 
   /** Returns the record to store next, if any. Call `stored` once it is on disk, and not this method meanwhile. */
   next(view: FormationView, now: number): FormationRecord | undefined {
-    if (this.#record.phase === 'joined') return undefined
+    const record = this.#record
+    if (record.phase === 'joined') return undefined
     const own = this.proposal
     const groups = [...new Set(view.peers.flatMap(({ id }) => id ?? []))].sort()
     if (own !== undefined && groups.includes(own.id))
       return { phase: 'joined', id: own.id, voters: view.votersOf(own.id) }
     const isSettled = this.#groups.hasSettled(JSON.stringify(groups), now)
-    if (groups.length === 1 && isSettled) return { phase: 'joined', id: groups[0]!, voters: view.votersOf(groups[0]!) }
-    if (groups.length > 0) return own && IDLE
+    if (groups.length > 1) return record.phase === 'idle' ? undefined : IDLE
+    const [id] = groups
+    if (id !== undefined && isSettled) return { phase: 'joined', id, voters: view.votersOf(id) }
+    if (record.phase === 'seen' && (id === undefined || id === record.id)) return undefined
+    if (id !== undefined) return { phase: 'seen', id, voters: view.votersOf(id) }
     if (own !== undefined && view.witnessed.includes(own.id))
       return { phase: 'joined', id: own.id, voters: own.founders }
     if (view.witnessed.length > 0) return own && IDLE

@@ -14,6 +14,7 @@ const voters = ['a', 'b', 'c']
 const IDLE = { phase: 'idle' } as const
 const ACCEPTED = { phase: 'accepted', id: 'm', voters } as const
 const CONFIRMED = { ...ACCEPTED, phase: 'confirmed' } as const
+const SEEN = { ...ACCEPTED, phase: 'seen' } as const
 const JOINED = { ...ACCEPTED, phase: 'joined' } as const
 
 const idle = (peer: string, expect = 3): FormationPeer => ({ peer, expect })
@@ -87,10 +88,14 @@ describe('Formation', () => {
       { peer: 'x', id: 'm' },
       { peer: 'y', id: 'n' }
     ]
-    assert.deepEqual(decide('a', IDLE, [first, idle('b'), idle('c')]), JOINED)
+    assert.deepEqual(decide('a', IDLE, [first, idle('b'), idle('c')]), SEEN)
+    assert.equal(decide('a', SEEN, [first], SETTLE_MS - 1), undefined)
+    assert.deepEqual(decide('a', SEEN, [first]), JOINED)
+    assert.deepEqual(decide('a', SEEN, [first, second]), IDLE)
+    assert.equal(decide('a', SEEN, [idle('b'), idle('c')]), undefined)
     assert.equal(decide('a', IDLE, [first, second, idle('b'), idle('c')]), undefined)
     assert.deepEqual(decide('a', ACCEPTED, [first, second]), JOINED)
-    assert.deepEqual(decide('a', CONFIRMED, [second, holds('b', true)]), IDLE)
+    assert.deepEqual(decide('a', CONFIRMED, [second, holds('b', true)]), { ...SEEN, id: 'n' })
     assert.equal(decide('a', JOINED, [second]), undefined)
   })
 })
