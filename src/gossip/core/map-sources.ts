@@ -26,11 +26,13 @@ type NextStep =
   | { kind: 'no-source' }
 
 const READY_SOURCES = 3
+const STORED_SOURCES = 8
 const OPENING_SOURCES = 8
 
 /**
  * If any holder is ready, the whole state of a ready replica is required. A few other live ones get one attempt each,
- * because the first may have just returned from a partition or may lack a write that another has confirmed.
+ * because the first may have just returned from a partition or may lack a write that another has confirmed. So do a
+ * few live stored ones. They take no part in anti-entropy, and may have writes that no ready replica has.
  *
  * If no holder is ready, every stored or leaving replica is required, which covers a cold start. So are a few opening
  * ones. Their writes are concurrent with this opening, and merging all would take quadratic work in a large mesh.
@@ -38,8 +40,10 @@ const OPENING_SOURCES = 8
 export class MapSources {
   readonly #asked = new Set<string>()
   readonly #merged = new Set<string>()
+  /** Holders that were live and stored during this opening. One that becomes ready has yet to pass its writes on. */
+  readonly #stored = new Set<string>()
   #hasReadyCopy = false
-  /** The attempts since the first ready copy, and all attempts. */
+  /** The attempts at further ready holders, and all attempts before the first ready copy. */
   #extras = 0
   #attempts = 0
 
@@ -53,6 +57,8 @@ export class MapSources {
 
   /** `arriving` is the holder whose answer is outstanding. */
   next(holders: readonly Holder[], arriving: string | undefined): NextStep {
+    for (const { peer, state, isAlive } of holders)
+      if (isAlive && state === 'stored' && this.#stored.size < STORED_SOURCES) this.#stored.add(peer)
     if (this.#hasReadyCopy) return this.#extra(holders, arriving)
     const required = this.#required(holders)
     if (required.length === 0) return { kind: 'no-source' }
@@ -74,9 +80,11 @@ export class MapSources {
 
   #extra(holders: readonly Holder[], arriving: string | undefined): NextStep {
     if (arriving !== undefined && this.#asked.has(arriving) && !this.#merged.has(arriving)) return { kind: 'wait' }
-    const isUntried = (peer: string): boolean => !this.#asked.has(peer) && !this.#merged.has(peer)
-    const holder = holders.find(({ peer, state, isAlive }) => isAlive && state === 'ready' && isUntried(peer))
-    return holder === undefined || ++this.#extras >= READY_SOURCES ? { kind: 'ready' } : this.#fetch(holder)
+    const untried = holders.filter(({ peer, isAlive }) => isAlive && !this.#asked.has(peer) && !this.#merged.has(peer))
+    const stored = untried.find(({ peer }) => this.#stored.has(peer))
+    if (stored !== undefined) return this.#fetch(stored)
+    const ready = untried.find(({ state }) => state === 'ready')
+    return ready === undefined || ++this.#extras >= READY_SOURCES ? { kind: 'ready' } : this.#fetch(ready)
   }
 
   #fetch({ peer }: Holder): NextStep {

@@ -18,8 +18,24 @@ function play(holders: Holder[], silent: string[] = []): [asked: string[], last:
 
 describe('the sources of a newly opened map', () => {
   it('are three ready replicas, of which one has to answer', () => {
-    const holders = [...holdersOf('ready', 9), ...holdersOf('opening', 2), ...holdersOf('stored', 2)]
+    const holders = [...holdersOf('ready', 9), ...holdersOf('opening', 2)]
     assert.deepEqual(play(holders, ['ready-1']), [['ready-0', 'ready-1', 'ready-2'], 'ready'])
+  })
+
+  it('include up to eight live stored replicas beside the ready ones, each with one attempt', () => {
+    const stored = holdersOf('stored', 20).map((holder, i) => ({ ...holder, isAlive: i > 0 }))
+    const [asked, last] = play([...holdersOf('ready', 9), ...stored], ['stored-1'])
+    const expected = ['ready-0', ...stored.slice(1, 9).map(({ peer }) => peer), 'ready-1', 'ready-2']
+    assert.deepEqual([asked, last], [expected, 'ready'])
+  })
+
+  it('include a stored replica that becomes ready meanwhile', () => {
+    const sources = new MapSources()
+    const ready = holdersOf('ready', 9)
+    sources.next([...ready, ...holdersOf('stored', 1)], undefined)
+    sources.merged('ready-0', true)
+    const step = sources.next([...ready, { peer: 'stored-0', state: 'ready', isAlive: true }], undefined)
+    assert.deepEqual(step, { kind: 'fetch', of: 'stored-0' })
   })
 
   it('exclude the other replicas while a ready one is reconnecting', () => {
