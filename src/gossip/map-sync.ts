@@ -51,7 +51,8 @@ const LINGER_MS = 10_000
  * Without a stored copy of its own, it then still waits for an absent node that stores the map.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
- * others, since it may be the only one that has them. All times are monotonic ms.
+ * others, since it may be the only one that has them. A stored replica that the program has not opened fetches nothing,
+ * and hands over only to open ones. Otherwise stored replicas would keep loading each other. All times are monotonic ms.
  */
 export class MapSync {
   readonly map: SharedMap
@@ -193,13 +194,14 @@ export class MapSync {
     return isNeeded ? this.#c.holders.absent(map.id) : undefined
   }
 
-  /** Hands the replica over and releases it. After a failure, the next round tries again. */
+  /** Hands the replica over and releases it. If that fails, or a ready holder stays silent, the next round tries again. */
   close(): void {
     if (this.#stopped.signal.aborted) return
-    const { opening } = this.map
+    const { id, opening, replica } = this.map
     const release = (): void => {
       const isUnused = this.map.opening === opening && this.#calls + this.#waits.size === 0
       if (!isUnused || this.#stopped.signal.aborted) return
+      if (this.map.durable && replica.confirmed < this.#finalVersion && this.#c.holders.hasReady(id)) return
       this.stop()
       this.#c.released()
     }
@@ -274,11 +276,12 @@ export class MapSync {
   #step(isRetry = false): void {
     const { map } = this
     if (this.#stopped.signal.aborted) return
-    const isFetching = (): boolean => !map.replica.isReady && (map.isOpen || this.#waits.size > 0)
+    const wasOpened = Number.isFinite(this.#openedAt)
+    const isFetching = (): boolean => wasOpened && !map.replica.isReady && (map.isOpen || this.#waits.size > 0)
     if (!isFetching() && this.#waits.size === 0) return
     const holders = this.#c.holders.of(map.id)
     if (isFetching() && map.isLoaded && this.#c.membership.isJoined) this.#fetch(holders)
-    const takers = holders.filter(stays)
+    const takers = holders.filter((holder) => stays(holder) && (wasOpened || holder.state !== 'stored'))
     for (const wait of this.#waits) if (this.#settle(wait, takers)) this.#waits.delete(wait)
     const isAwaited = this.#waits.values().some(({ version }) => version > 0)
     if (isAwaited && takers.length > 0 && (isRetry || this.#offered <= map.replica.confirmed)) this.#offer(takers)

@@ -38,7 +38,7 @@ const CHANGES_BYTES = 48 * 1_024
 
 /**
  * The table of replicas in memory. It holds the open maps, the closed ones that are still being handed over, and the
- * stored ones that a peer has asked for. Changes spread as rumours, and each replica has a `MapSync` for the rest.
+ * stored ones that a peer has asked for or may lack. Changes spread as rumours, and each replica has a `MapSync` for the rest.
  */
 export class Maps {
   readonly #c: MapsComponents
@@ -46,6 +46,8 @@ export class Maps {
   readonly #replicas = new Map<string, MapSync>()
   /** The maps that this node announces even while they are not in memory. */
   readonly #stored = new Set<string>()
+  /** The stored maps that may have writes which no open replica has. Each is handed over once a peer's replica is ready. */
+  readonly #undelivered = new Set<string>()
   /** Maps to flush at the end of the event-loop iteration. */
   readonly #changed = new Set<SharedMap>()
   #flushing: Promise<void> = Promise.resolve()
@@ -59,9 +61,11 @@ export class Maps {
     this.#c = components
     this.#holders = new MapHolders({ ...components, admits: (peer, id) => components.admits(peer, mapName(id)) })
     components.membership.subscribe((event) => {
-      if (event.kind !== 'entry' || event.entry.value !== 'leaving' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
+      if (event.kind !== 'entry' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
+      const id = event.entry.key.slice(ENTRY_PREFIX.length)
       // The peer has had the broadcasts up to now.
-      this.#replicas.get(event.entry.key.slice(ENTRY_PREFIX.length))?.map.markSeen()
+      if (event.entry.value === 'leaving') this.#replicas.get(id)?.map.markSeen()
+      else if (event.entry.value === 'ready' && this.#undelivered.delete(id)) this.#addStored(id)
     })
   }
 
@@ -72,7 +76,10 @@ export class Maps {
   /** Announces the stored maps, so that no peer takes one for new before this node's program has opened it. */
   start(): void {
     for (const id of storedMaps(this.#c.store())) this.#announceStored(id)
-    for (const id of this.#stored) this.#c.copies.hold(ENTRY_PREFIX + id)
+    for (const id of this.#stored) {
+      this.#c.copies.hold(ENTRY_PREFIX + id)
+      this.#undelivered.add(id)
+    }
   }
 
   /**
@@ -139,6 +146,11 @@ export class Maps {
     return sync
   }
 
+  /** Brings a stored map into memory. A later round hands it over and releases it. */
+  #addStored(id: string): void {
+    if (this.#stored.has(id) && !this.#replicas.has(id) && !this.#isStopped) this.#add(id).map.persist(this.#c.store())
+  }
+
   /** Applies changes from a rumour. It may contain only its origin's own writes. */
   applyRumour(id: string, { origin, hops, bytes }: ReceivedRumour): void {
     const map = this.#replicas.get(id)?.map
@@ -160,8 +172,7 @@ export class Maps {
     const id = message.map
     if (message.kind === 'map-changes') checkReadable(id, message.changes)
     if (!this.#c.admits(from, mapName(id))) return
-    const isRequest = message.kind === 'map-digest' || message.kind === 'map-compare'
-    if (isRequest && this.#stored.has(id) && !this.#replicas.has(id)) this.#add(id).map.persist(this.#c.store())
+    if (message.kind === 'map-digest' || message.kind === 'map-compare') this.#addStored(id)
     this.#replicas.get(id)?.receive(from, message, link)
   }
 
@@ -239,9 +250,11 @@ export class Maps {
     this.#lost += abandoned
     this.#replicas.delete(id)
     if (isStored || this.#stored.has(id)) this.#announceStored(id)
-    if (this.#stored.has(id)) return
-    this.#c.membership.delete(ENTRY_PREFIX + id)
-    this.#c.copies.release(ENTRY_PREFIX + id)
+    if (!this.#stored.has(id)) {
+      this.#c.membership.delete(ENTRY_PREFIX + id)
+      this.#c.copies.release(ENTRY_PREFIX + id)
+    } else if (this.#holders.hasReady(id)) this.#undelivered.delete(id)
+    else this.#undelivered.add(id)
   }
 
   #announceStored(id: string): void {

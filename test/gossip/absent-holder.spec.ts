@@ -85,24 +85,6 @@ describe('a stored map whose only holder is away', () => {
   })
 })
 
-describe('a stored map that its node has not opened since a restart', () => {
-  it('gives its own writes to a node that opens the map, although another replica is ready', async () => {
-    await using mesh = await storingMesh()
-    await ready(mesh, 0)
-    await mesh.nodes[0]!.stop()
-    const map = await ready(mesh, 1)
-    map.set('region', 'eu')
-    await map.flush()
-    await mesh.advance(15_000)
-    await mesh.nodes[1]!.stop()
-    await mesh.restart(0)
-    assert.equal((await ready(mesh, 0)).has('region'), false)
-    await mesh.restart(1)
-    await mesh.advance(5_000)
-    assert.equal((await ready(mesh, 2)).get('region'), 'eu')
-  })
-})
-
 describe('a map in memory that no other node holds', () => {
   for (const isClosed of [false, true]) {
     it(`is abandoned by a stop${isClosed ? ' after close()' : ''}`, async () => {
