@@ -183,6 +183,25 @@ describe('controlPlane.expect', () => {
     })
   }
 
+  for (const step of ['proposal', 'id'] as const) {
+    it(`founds one group if the founder is cut off from a standby as it announces its ${step}`, async () => {
+      await using cluster = new Cluster()
+      await cluster.start('seed', CLIENT)
+      let founder: string | undefined
+      cluster.onAnnounce = (label, announcement) => {
+        if (founder !== undefined || announcement[step] === undefined) return
+        founder = label
+        for (const other of cluster.nodes.keys()) if (other !== label) cluster.world.cut(label, other)
+      }
+      const pair = await startAll(cluster, 'ab', ONE)
+      await cluster.until('the founder is cut off', () => founder !== undefined)
+      await cluster.advance(30_000)
+      for (const other of cluster.nodes.keys()) if (other !== founder) cluster.world.heal(founder!, other)
+      await cluster.until('both know a control plane', () => pair.every(idOf))
+      assert.equal(idOf(pair[0]!), idOf(pair[1]!))
+    })
+  }
+
   it('founds no second group after a power cut that came just after it first saw one', async () => {
     await using cluster = new Cluster()
     const a = await cluster.start('a', ONE)

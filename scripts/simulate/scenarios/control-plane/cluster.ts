@@ -66,7 +66,7 @@ export class Cluster implements AsyncDisposable {
   /** The running nodes, by label. */
   readonly nodes = new Map<string, ClusterNode>()
   /** Called when a node changes its announcement, before any other node can know. */
-  onAnnounce: (label: string, announcement: Announcement) => void = () => {}
+  onAnnounce: (label: string, announcement: Announcement, peer: string) => void = () => {}
 
   constructor(options: WorldOptions = {}) {
     this.world = new World({ disks: {}, ...options })
@@ -90,7 +90,7 @@ export class Cluster implements AsyncDisposable {
     )
     const set = services.membership.set.bind(services.membership)
     services.membership.set = (key, value) => {
-      if (key === ANNOUNCEMENT_KEY) this.onAnnounce(label, value as Announcement)
+      if (key === ANNOUNCEMENT_KEY) this.onAnnounce(label, value as Announcement, services.host.peer)
       return set(key, value)
     }
     const notes = new Notes()

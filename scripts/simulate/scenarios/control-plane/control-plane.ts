@@ -30,7 +30,7 @@ class Play {
   readonly #sim: SimulationRun
   readonly #expect: number
   readonly #labels: string[]
-  /** The labels of the nodes that have announced each proposal. */
+  /** The labels of the founders that have announced each proposal. */
   readonly #accepted = new Map<string, Set<string>>()
   readonly #ids = new Set<string>()
   readonly #notes: string[] = []
@@ -46,7 +46,7 @@ class Play {
     this.#expect = chance.pick([3, 3, 3, 5])
     this.#labels = Array.from({ length: this.#expect + 1 + chance.below(3) }, (_, i) => `node-${i}`)
     this.#countdown = chance.happens(0.5) ? 1 : 1 + chance.below(2 * this.#expect)
-    this.cluster.onAnnounce = (label, announcement) => this.#observe(label, announcement)
+    this.cluster.onAnnounce = (label, announcement, peer) => this.#observe(label, announcement, peer)
   }
 
   /** A founder crashes, vanishes or is cut off at a random step of the agreement. */
@@ -122,8 +122,8 @@ class Play {
     return this.cluster.leader?.replica?.status().configuration.voters.toSorted() ?? []
   }
 
-  #observe(label: string, { id, proposal }: Announcement): void {
-    if (proposal !== undefined) {
+  #observe(label: string, { id, proposal }: Announcement, self: string): void {
+    if (proposal?.founders.includes(self)) {
       this.#accepted.set(proposal.id, (this.#accepted.get(proposal.id) ?? new Set<string>()).add(label))
       if (--this.#countdown === 0) {
         const founder = this.#sim.chance.pick(proposal.founders)

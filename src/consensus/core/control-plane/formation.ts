@@ -60,9 +60,10 @@ const IDLE: FormationRecord = { phase: 'idle' }
 /**
  * Agreement on one founder list, through announcements alone.
  *
- * The candidate with the lowest peer ID proposes the lowest `expect` candidates and a random id. A founder holds one
- * proposal at a time. It confirms the proposal once all founders have accepted it, and founds the group once a majority
- * has confirmed. Any node that sees a founded group joins it instead, and one that hears of an absent group waits for it.
+ * The candidate with the lowest peer ID proposes the lowest `expect` candidates and a random id. Every candidate accepts
+ * one proposal at a time. A founder confirms it once all founders have accepted it, and the candidates that have not are
+ * too few to found another group. It founds the group once a majority of the founders has confirmed. Any node that sees a
+ * founded group joins it instead, and one that hears of an absent group waits for it.
  *
  * A node runs Raft only after it has joined, so abandoning a proposal never loses data. The confirmation keeps a single
  * crash from leaving a founded group behind that the other founders have abandoned.
@@ -127,9 +128,7 @@ export class Formation {
       const { id, founders } = best
       const isOffered = others.some(({ peer, proposal }) => peer === founders[0] && proposal?.id === id)
       const isPossible = founders.length === expect && founders.every((peer) => candidates.includes(peer))
-      return isOffered && isPossible && founders.includes(self)
-        ? { phase: 'accepted', id, voters: founders }
-        : undefined
+      return isOffered && isPossible ? { phase: 'accepted', id, voters: founders } : undefined
     }
     if (!isSettled || candidates.length < expect || candidates[0] !== self) return undefined
     return { phase: 'accepted', id: newId(), voters: candidates.slice(0, expect) }
@@ -153,7 +152,9 @@ export class Formation {
       if (confirmations > founders.length / 2) return { phase: 'joined', id, voters: founders }
       return hasExpired(CONFIRM_TIMEOUT_MS) ? IDLE : undefined
     }
-    if (held.length === founders.length || confirmations > 0) return { phase: 'confirmed', id, voters: founders }
+    const unbound = peers.filter(({ expect, proposal }) => expect !== undefined && proposal?.id !== id)
+    const isAgreed = (held.length === founders.length && unbound.length < founders.length) || confirmations > 0
+    if (isAgreed && founders.includes(this.#options.self)) return { phase: 'confirmed', id, voters: founders }
     const isWithdrawn = peers.some(({ peer, proposal }) => peer === founders[0] && proposal?.id !== id)
     return isWithdrawn || hasExpired(ACCEPT_TIMEOUT_MS) ? IDLE : undefined
   }

@@ -51,9 +51,9 @@ describe('Formation', () => {
     assert.equal(decide('b', IDLE, [holds('a'), idle('c'), idle('d', 5)]), undefined)
   })
 
-  it('accepts only a list that names it, that its proposer holds, and whose founders it sees', () => {
+  it('accepts only a list that its proposer holds, and whose founders it sees', () => {
     assert.deepEqual(decide('b', IDLE, [holds('a'), idle('c')]), ACCEPTED)
-    assert.equal(decide('d', IDLE, [holds('a'), idle('b'), idle('c')]), undefined)
+    assert.deepEqual(decide('d', IDLE, [holds('a'), idle('b'), idle('c')]), ACCEPTED)
     assert.equal(decide('b', IDLE, [idle('a'), holds('c')]), undefined)
     assert.equal(decide('b', IDLE, [holds('a')]), undefined)
   })
@@ -64,6 +64,13 @@ describe('Formation', () => {
     assert.deepEqual(decide('a', ACCEPTED, [holds('b', true)]), CONFIRMED)
     assert.equal(decide('a', CONFIRMED, [holds('b'), holds('c')]), undefined)
     assert.deepEqual(decide('a', CONFIRMED, [holds('b', true)]), JOINED)
+  })
+
+  it('confirms only as a founder, and once the other candidates cannot found a group', () => {
+    const founders = [holds('b'), holds('c')]
+    assert.equal(decide('a', ACCEPTED, [...founders, idle('d'), idle('e'), idle('f')]), undefined)
+    assert.deepEqual(decide('a', ACCEPTED, [...founders, holds('d'), idle('e'), idle('f')]), CONFIRMED)
+    assert.equal(decide('d', ACCEPTED, [holds('a', true), holds('b', true), holds('c')]), undefined)
   })
 
   it('abandons a stalled proposal, but late if a majority of the founders is out of sight', () => {
