@@ -94,7 +94,7 @@ function formation({ nodes, isJoined, witnesses }: Situation): Diagnosis {
   if (absent.length > 0) {
     const message =
       'This mesh has a control plane whose nodes are all away, so no other is founded. Start its voters again. ' +
-      `If it was deleted on purpose, restart the nodes that remember it: ${list(absent)}.`
+      `If it was deleted on purpose, wipe its standbys too, and restart the nodes that remember it: ${list(absent)}.`
     return { reason: 'no-quorum', message }
   }
   if (sizes.length > 1) {

@@ -37,6 +37,8 @@ export class FormationDriver {
   /** The control plane to assume for a stored log, if no other is seen. A node with such a log never founds. */
   readonly #fallback: JoinedRecord | undefined
   #saving = false
+  /** Whether the due step could not be stored. */
+  #isStuck = false
 
   /** Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   static async load(components: FormationDriverComponents): Promise<FormationDriver> {
@@ -67,17 +69,17 @@ export class FormationDriver {
     return this.#formation.proposal
   }
 
-  /** Whether the node may become a founder. */
+  /** Whether the node may become a founder. The others would wait for one that cannot store its steps. */
   get isCandidate(): boolean {
-    return this.#fallback === undefined
+    return this.#fallback === undefined && !this.#isStuck
   }
 
   /** Takes the next step, if one is due. A record that could not be stored is decided again by a later call. */
   update(): void {
-    const next = this.#saving ? undefined : this.#next()
-    if (next === undefined) return
-    this.#saving = true
-    void this.#save(next)
+    if (this.#saving) return
+    const next = this.#next()
+    if (next === undefined) this.#isStuck = false
+    else void this.#save(next)
   }
 
   #next(): FormationRecord | undefined {
@@ -87,7 +89,7 @@ export class FormationDriver {
     if (!membership.isJoined) this.#unjoinedAt = now
     const view = {
       peers: announcements.all().filter(({ peer }) => peer !== self),
-      informed: this.isCandidate && membership.isJoined && distant.hasSearched,
+      informed: this.#fallback === undefined && membership.isJoined && distant.hasSearched,
       witnessed: [...announcements.witnesses().values()],
       alone: isolated && !hasBootstrap,
       votersOf: (id: string) => announcements.votersOf(id)
@@ -99,13 +101,16 @@ export class FormationDriver {
 
   async #save(record: FormationRecord): Promise<void> {
     const { store, clock, changed } = this.#components
+    this.#saving = true
     try {
       await writeFormationRecord(store, record)
+      this.#isStuck = false
       this.#formation.stored(record, clock.monotonic())
       changed()
     } catch (error) {
       // The store has reported the failure.
       if (!(error instanceof MeshError)) throw error
+      this.#isStuck = true
     } finally {
       this.#saving = false
     }

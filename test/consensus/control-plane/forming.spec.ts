@@ -202,6 +202,17 @@ describe('controlPlane.expect', () => {
     })
   }
 
+  for (const full of ['a', 'b']) {
+    it(`founds a group although the disk of candidate ${full} is full`, async () => {
+      await using cluster = new Cluster()
+      await startAll(cluster, 'ab', { ...ONE, bootstrap: ['/memory/seed'] })
+      cluster.world.disks.get(full)!.conditions.capacity = 0
+      await cluster.start('seed', { ...CLIENT, bootstrap: [] })
+      await cluster.advance(20_000)
+      assert.equal(cluster.nodes.get(full === 'a' ? 'b' : 'a')!.node.controlPlane().role, 'voter')
+    })
+  }
+
   it('founds no second group after a power cut that came just after it first saw one', async () => {
     await using cluster = new Cluster()
     const a = await cluster.start('a', ONE)
