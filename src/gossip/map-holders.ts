@@ -56,10 +56,6 @@ export class MapHolders {
     return holders.sort((a, b) => rank(b) - rank(a))
   }
 
-  hasReady(map: string): boolean {
-    return this.of(map).some(({ state }) => state === 'ready')
-  }
-
   /** A node that stores the map and has left or failed, unless a live one stores it too. */
   absent(map: string): CopyHolder | undefined {
     const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)

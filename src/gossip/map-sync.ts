@@ -56,6 +56,8 @@ const LINGER_MS = 10_000
  */
 export class MapSync {
   readonly map: SharedMap
+  /** The peer whose ready replica has confirmed the latest hand-over. */
+  taker: string | undefined
   readonly #c: Components
   readonly #waits = new Set<Wait>()
   readonly #stopped = new AbortController()
@@ -131,6 +133,7 @@ export class MapSync {
 
   /** Like `flush`, but also passes the rest of the state to a live peer that stays. */
   handOver(): Promise<void> {
+    this.taker = undefined
     this.#announce()
     return this.#secure(true)
   }
@@ -194,18 +197,17 @@ export class MapSync {
     return isNeeded ? this.#c.holders.absent(map.id) : undefined
   }
 
-  /** Hands the replica over and releases it. If that fails, or a ready holder stays silent, the next round tries again. */
-  close(): void {
+  /** Hands the replica over and releases it. After a failure, the next round tries again. Never rejects. */
+  async close(): Promise<void> {
     if (this.#stopped.signal.aborted) return
-    const { id, opening, replica } = this.map
+    const { opening } = this.map
     const release = (): void => {
       const isUnused = this.map.opening === opening && this.#calls + this.#waits.size === 0
       if (!isUnused || this.#stopped.signal.aborted) return
-      if (this.map.durable && replica.confirmed < this.#finalVersion && this.#c.holders.hasReady(id)) return
       this.stop()
       this.#c.released()
     }
-    this.handOver().then(release, () => {})
+    await this.handOver().then(release, () => {})
   }
 
   stop(): void {
@@ -222,17 +224,27 @@ export class MapSync {
     if (map.isLoaded) map.save().catch(() => {})
     this.#announceCopy()
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
-    else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS)) this.close()
+    else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS))
+      void this.close()
   }
 
   receive(from: string, message: MapMessage, link: Link): void {
     const now = this.#c.clock.monotonic()
     if (message.kind === 'map-changes') this.#movedAt = now
     if (message.kind === 'map-changes' || message.kind === 'map-digest') this.#link = link
+    if (message.kind === 'map-confirm' && !this.map.isOpen) this.#noteTaker(from, message.version)
     this.#heardAt = now
     const handle = (): void => this.#handle({ kind: 'receive', from, message }, link)
     if (this.map.isLoaded) handle()
     else this.map.load().then(handle, () => {})
+  }
+
+  #noteTaker(from: string, version: number): void {
+    const { id, writtenVersion, replica } = this.map
+    const isFinal =
+      version >= Math.max(this.#finalVersion, writtenVersion, replica.confirmed) && version <= replica.version
+    if (isFinal && this.#c.holders.of(id).some(({ peer, state }) => peer === from && state === 'ready'))
+      this.taker = from
   }
 
   #handle(input: ReplicaInput, reply?: Link): void {

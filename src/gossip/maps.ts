@@ -9,6 +9,7 @@ import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { elementOf } from './collections.ts'
 import type { ReceivedRumour } from './listeners.ts'
+import { MapDeliveries } from './map-deliveries.ts'
 import { MapHolders } from './map-holders.ts'
 import { storedMaps } from './map-store.ts'
 import { MapSync } from './map-sync.ts'
@@ -43,11 +44,10 @@ const CHANGES_BYTES = 48 * 1_024
 export class Maps {
   readonly #c: MapsComponents
   readonly #holders: MapHolders
+  readonly #deliveries: MapDeliveries
   readonly #replicas = new Map<string, MapSync>()
-  /** The maps that this node announces even while they are not in memory. */
+  /** The maps that were on disk at the start, or when they last left memory. */
   readonly #stored = new Set<string>()
-  /** The stored maps that may have writes which no open replica has. Each is handed over once a peer's replica is ready. */
-  readonly #undelivered = new Set<string>()
   /** Maps to flush at the end of the event-loop iteration. */
   readonly #changed = new Set<SharedMap>()
   #flushing: Promise<void> = Promise.resolve()
@@ -60,12 +60,12 @@ export class Maps {
   constructor(components: MapsComponents) {
     this.#c = components
     this.#holders = new MapHolders({ ...components, admits: (peer, id) => components.admits(peer, mapName(id)) })
+    const deliver = async (id: string): Promise<void> => (this.#isDraining ? undefined : this.#addStored(id)?.close())
+    this.#deliveries = new MapDeliveries({ ...components, holders: this.#holders, deliver })
     components.membership.subscribe((event) => {
-      if (event.kind !== 'entry' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
-      const id = event.entry.key.slice(ENTRY_PREFIX.length)
+      if (event.kind !== 'entry' || event.entry.value !== 'leaving' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
       // The peer has had the broadcasts up to now.
-      if (event.entry.value === 'leaving') this.#replicas.get(id)?.map.markSeen()
-      else if (event.entry.value === 'ready' && this.#undelivered.delete(id)) this.#addStored(id)
+      this.#replicas.get(event.entry.key.slice(ENTRY_PREFIX.length))?.map.markSeen()
     })
   }
 
@@ -75,10 +75,10 @@ export class Maps {
 
   /** Announces the stored maps, so that no peer takes one for new before this node's program has opened it. */
   start(): void {
-    for (const id of storedMaps(this.#c.store())) this.#announceStored(id)
-    for (const id of this.#stored) {
+    for (const id of storedMaps(this.#c.store())) this.#stored.add(id)
+    for (const id of this.#stored.values().take(MAX_MAPS)) {
+      this.#announceStored(id, undefined)
       this.#c.copies.hold(ENTRY_PREFIX + id)
-      this.#undelivered.add(id)
     }
   }
 
@@ -99,6 +99,7 @@ export class Maps {
     if (durable && !store.durable)
       throw new MeshError('ERR_NO_DATA_DIR', `Map "${mapName(id)}" is durable, so the node needs a dataDir.`)
     if (known === undefined) this.#checkCount()
+    if ((durable ?? store.durable) && !known?.map.durable && !this.#stored.has(id)) this.#checkStoredCount(id)
     // A map that is opened in memory must not write to the stored copy that a peer has had loaded.
     const sync = known === undefined || (durable === false && known.map.durable) ? this.#add(id) : known
     if (durable ?? store.durable) sync.map.persist(store)
@@ -120,6 +121,22 @@ export class Maps {
       )
   }
 
+  #checkStoredCount(id: string): void {
+    if (this.#stored.size + this.#replicas.size < MAX_MAPS) return
+    const added = [...this.#replicas.values()].filter(({ map }) => map.durable && !this.#stored.has(map.id))
+    if (this.#stored.size + added.length < MAX_MAPS) return
+    const problem = `Cannot store map "${mapName(id)}", because a node stores at most ${MAX_MAPS} maps.`
+    throw new MeshError('ERR_LIMIT', `${problem} Pass \`durable: false\`, or put the keys into an existing map.`)
+  }
+
+  /** Returns undefined if the map is not stored, or is already in memory. */
+  #addStored(id: string): MapSync | undefined {
+    if (!this.#stored.has(id) || this.#replicas.has(id) || this.#isStopped) return undefined
+    const sync = this.#add(id)
+    sync.map.persist(this.#c.store())
+    return sync
+  }
+
   #add(id: string): MapSync {
     const { host, clock, rng, skew } = this.#c
     const map = new SharedMap(id, {
@@ -131,7 +148,7 @@ export class Maps {
       changed: (map) => this.#change(map),
       ready: () => sync.ready,
       flush: () => sync.flush(),
-      closed: () => sync.close()
+      closed: () => void sync.close()
     })
     const sync: MapSync = new MapSync(map, {
       ...this.#c,
@@ -144,11 +161,6 @@ export class Maps {
     this.#replicas.set(id, sync)
     this.#scheduleRound()
     return sync
-  }
-
-  /** Brings a stored map into memory. A later round hands it over and releases it. */
-  #addStored(id: string): void {
-    if (this.#stored.has(id) && !this.#replicas.has(id) && !this.#isStopped) this.#add(id).map.persist(this.#c.store())
   }
 
   /** Applies changes from a rumour. It may contain only its origin's own writes. */
@@ -197,6 +209,7 @@ export class Maps {
   stop(): void {
     this.#isStopped = true
     this.#round?.cancel()
+    this.#deliveries.stop()
     for (const sync of this.#replicas.values()) sync.stop()
     this.#replicas.clear()
   }
@@ -246,20 +259,20 @@ export class Maps {
     })
   }
 
-  #release({ map: { id, isStored }, abandoned }: MapSync): void {
+  #release({ map: { id, isStored }, abandoned, taker }: MapSync): void {
     this.#lost += abandoned
     this.#replicas.delete(id)
-    if (isStored || this.#stored.has(id)) this.#announceStored(id)
-    if (!this.#stored.has(id)) {
+    if (isStored) this.#stored.add(id)
+    if (this.#stored.has(id)) this.#announceStored(id, isStored ? taker : undefined)
+    else {
       this.#c.membership.delete(ENTRY_PREFIX + id)
       this.#c.copies.release(ENTRY_PREFIX + id)
-    } else if (this.#holders.hasReady(id)) this.#undelivered.delete(id)
-    else this.#undelivered.add(id)
+    }
   }
 
-  #announceStored(id: string): void {
-    if (this.#stored.size < MAX_MAPS) this.#stored.add(id)
-    if (this.#stored.has(id)) this.#c.membership.set(ENTRY_PREFIX + id, 'stored')
+  #announceStored(id: string, taker: string | undefined): void {
+    this.#c.membership.set(ENTRY_PREFIX + id, 'stored')
+    this.#deliveries.released(id, taker)
   }
 }
 
