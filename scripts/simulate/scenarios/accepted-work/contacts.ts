@@ -83,6 +83,11 @@ export class Contacts {
     })
   }
 
+  /** Whether the process has woken from an absence that its peers gave up on, and they need not know that yet at `time`. */
+  hasJustReturned({ sleeps }: Process, time: number): boolean {
+    return sleeps.some(({ from, to }) => to - from > ABSENCE_MS && to <= time && to > time - SPREAD_MS)
+  }
+
   /** Whether `other` was in the mesh when `process` reached it, or is in a mesh that `process` has yet to reach. */
   wasThere(other: Process, process: Process, ms = 0): boolean {
     const [theirs, own] = [this.#reached.get(other), this.#reached.get(process)]

@@ -49,6 +49,7 @@ export class Broadcasts implements Pattern {
     for (const instance of instances) {
       const isKnown = known.has(instance) || contacts.wasThere(instance, process, SPREAD_MS)
       if (!isKnown || instance.isStopping || !left(instance)) continue
+      if (program.excuse('long-absence', contacts.hasJustReturned(instance, began))) continue
       const excuse = instance.sleptBetween(began, program.now) ? 'long-absence' : 'separate-meshes'
       const details = { id, caller: process.name, instance: instance.name }
       program.must(
