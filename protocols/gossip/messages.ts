@@ -96,6 +96,8 @@ export const FRAMES = {
   digest: f.struct({
     /** Asks for the receiver's digest as well. */
     reply: f.flag,
+    /** The sender is about to leave, so no rumour is safe with it. */
+    stopping: f.flag,
     lives: f.array(LIFE_DIGEST, MAX_LIVES)
   }),
   /** `version` asks for a confirmation unless it is 0. */

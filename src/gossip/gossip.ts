@@ -49,6 +49,8 @@ export class GossipDriver implements LinkHandler {
   readonly maps: Maps
   /** When the hand-over of a stopping node last advanced on a slow connection, in monotonic ms. */
   movedAt = Number.NEGATIVE_INFINITY
+  /** What `stop()` has discarded. Calls are accepted until then, so an earlier count could miss some. */
+  abandoned = { rumours: 0, mapWrites: 0 }
   readonly #c: GossipComponents
   readonly #broadcast: Broadcast
   readonly #machine: GossipMachine
@@ -104,13 +106,14 @@ export class GossipDriver implements LinkHandler {
     const timeout = Math.min(ttl, wait.timeout ?? JOIN_WAIT_MS)
     const joined = this.#c.membership.whenJoined({ signal: wait.signal, timeout })
     const [packet] = await Promise.all([this.#send(topic, message, ttl, fanout), joined])
+    if (this.#stopped) throw stopped()
     this.#handle({ kind: 'accepted', packet })
     // Any earlier round found no peer.
     if (joined !== undefined) this.#handle({ kind: 'listen' })
   }
 
   async #send(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<SealedPacket> {
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'Gossip has stopped.')
+    if (this.#stopped) throw stopped()
     if (message.length > MAX_RUMOUR_BYTES) {
       const text = `The rumour has ${message.length} bytes; the limit is ${MAX_RUMOUR_BYTES}. Use publish() or a stream.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text)
@@ -140,13 +143,14 @@ export class GossipDriver implements LinkHandler {
    */
   async drained(): Promise<void> {
     this.#awaited ??= this.#watchPeers()
+    this.#handle({ kind: 'hand-over', peers: [] })
     await this.flushed().catch(() => {})
     const { clock, broadcast, links } = this.#c
     const began = clock.monotonic()
     let backlog = 0
     while (!this.#stopped) {
       const now = clock.monotonic()
-      const isOwed = this.abandoned > 0
+      const isOwed = this.#abandoned > 0
       const isLate = now >= Math.max(began, this.movedAt) + HAND_OVER_MS
       const heirs = this.#peers().slice(0, isOwed && isLate ? undefined : MAX_HEIRS)
       const peers = heirs.filter((peer) => this.#machine.awaitsHandOver(peer, now))
@@ -182,21 +186,27 @@ export class GossipDriver implements LinkHandler {
     this.#handle({ kind: 'hand-over', peers })
   }
 
-  /** The number of this node's unexpired rumours that no peer is known to have. A node that is alone owes none. */
-  get abandoned(): number {
+  /** The number of this node's unexpired rumours that are not safe with a peer. It owes none if no node stays. */
+  get #abandoned(): number {
     const unconfirmed = this.#machine.unconfirmed(this.#c.clock.monotonic())
-    return unconfirmed === 0 || this.#isWholeMesh() ? 0 : unconfirmed
+    return unconfirmed === 0 || this.#isWholeMesh((peer) => this.#machine.isStoppingHeir(peer)) ? 0 : unconfirmed
   }
 
-  #isWholeMesh(): boolean {
+  /** Whether the node has joined, and knows no member but those that `isGone` names. */
+  #isWholeMesh(isGone: (peer: string) => boolean = () => false): boolean {
     const { membership, links } = this.#c
     const awaitsPeer = Boolean(links.reconnections?.size || this.#awaited?.size)
-    return membership.isJoined && !awaitsPeer && Iterator.from(membership.members()).next().done === true
+    return (
+      membership.isJoined &&
+      !awaitsPeer &&
+      Iterator.from(membership.members()).every(({ record }) => isGone(record.peer))
+    )
   }
 
   /** Flushes pending writes, then closes listeners, watchers and maps. Does not wait for peers. */
   async stop(): Promise<void> {
     await this.flushed().catch(() => {})
+    this.abandoned = { rumours: this.#abandoned, mapWrites: this.maps.abandoned }
     this.#stopped = true
     this.#round?.timer.cancel()
     this.maps.stop()
@@ -329,6 +339,10 @@ export class GossipDriver implements LinkHandler {
     })
     this.#round = { timer, due }
   }
+}
+
+function stopped(): MeshError {
+  return new MeshError('ERR_STOPPED', 'Gossip has stopped.')
 }
 
 /** The name that access rules match: the topic, or the map's name for map changes. */

@@ -180,9 +180,10 @@ export class Lifecycle {
     if (!this.#closing) await services.agents.releasePlaced()
   }
 
-  /** The accepted work that `close` has discarded. Queue groups know their share only once they have closed. */
+  /** The accepted work that `close` has discarded. Queue groups and gossip know their share only once they have closed. */
   get abandoned(): AbandonedWork {
-    return { ...this.#abandoned!, publications: this.#services.pubsub.abandoned }
+    const { pubsub, gossip } = this.#services
+    return { ...this.#abandoned!, publications: pubsub.abandoned, ...gossip.abandoned }
   }
 
   #unfinished(): AbandonedWork {
@@ -194,8 +195,7 @@ export class Lifecycle {
       messages: sent.messages + received,
       publications: 0,
       tasks: (platform.gateways ?? []).reduce((sum, { abandoned = 0 }) => sum + abandoned, 0),
-      rumours: gossip.abandoned,
-      mapWrites: gossip.maps.abandoned,
+      ...gossip.abandoned,
       rateLimitKeys: rates.unsaved
     }
   }

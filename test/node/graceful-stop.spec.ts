@@ -197,6 +197,47 @@ describe('rumours', () => {
     })
   }
 
+  it('fail the stop if only another stopping node has them', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const [node, other] = pair(mesh)
+    await other.agent('worker', { receive: () => mesh.sleep(10_000) })
+    const sent = (await other.agent('planner')).send('worker', 1)
+    await mesh.advance(1_000)
+    mesh.pause(2)
+    const stopped = other.stop()
+    await mesh.advance(1_000)
+    await node.gossip.spread('news', 'lost')
+    await Promise.all([abandons(node.stop({ timeout: 3_000 }), { rumours: 1 }), stopped, sent])
+    mesh.resume(2)
+  })
+
+  it('do not delay or fail a stop of the whole mesh', async () => {
+    await using mesh = await createMesh({ nodes: 3, latency: [20, 40] })
+    const heard = mesh.nodes.map(hear)
+    await mesh.advance(1_000)
+    const began = mesh.now
+    await Promise.all(mesh.nodes.map((node, i) => node.gossip.spread('news', i).then(() => node.stop())))
+    assert.deepEqual(
+      heard.map((data) => data.toSorted()),
+      Array(3).fill([0, 1, 2])
+    )
+    assert.ok(mesh.now - began < 3_000)
+  })
+
+  it('reach a peer or fail, whenever in its stop a node joins', async () => {
+    for (let delay = 0; delay <= 600; delay += 50) {
+      await using mesh = await createMesh({ nodes: 2, latency: [50, 50] })
+      const heard = hear(mesh.nodes[0]!)
+      await mesh.nodes[1]!.stop()
+      const node = await mesh.restart(1)
+      const spread = node.gossip.spread('news', delay)
+      const [outcome, stop] = await Promise.allSettled([spread, mesh.sleep(delay).then(() => node.stop())])
+      await mesh.advance(3_000)
+      if (outcome.status === 'fulfilled' && stop.status === 'fulfilled') assert.deepEqual(heard, [delay])
+      else assert.match((outcome.status === 'rejected' ? outcome : stop).reason.code, /^ERR_(STOPPED|ABANDONED)$/)
+    }
+  })
+
   it('are refused by a node that has not joined, whose own listeners still get them', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     mesh.partition([0], [1])

@@ -63,8 +63,8 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a stop does not count the rumours that it abandons',
     seed: 1276,
-    file: 'src/node/lifecycle.ts',
-    find: 'rumours: gossip.abandoned',
+    file: 'src/gossip/gossip.ts',
+    find: 'rumours: this.#abandoned',
     replace: 'rumours: 0'
   },
   {

@@ -40,7 +40,8 @@ export type GossipEffect =
  * missing elsewhere too, so it brings the next round forward. Rounds stop once all rumours have expired.
  *
  * A stopping node sends its digest instead of a fingerprint, so that the peer always answers with its own. That
- * digest either confirms the packets or fetches them.
+ * digest either confirms the packets or fetches them. The digest of a stopping peer confirms nothing, because that peer
+ * may already have finished its own hand-over.
  */
 export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #options: GossipOptions
@@ -53,8 +54,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   /** Monotonic time in ms. */
   #askedAt = Number.NEGATIVE_INFINITY
   #roundAt = Number.NEGATIVE_INFINITY
-  /** Set once the node is stopping: the peers whose latest digest had every unexpired packet. */
-  #heirs: Set<string> | undefined
+  /** Set once the node is stopping: the peers whose latest digest had every unexpired packet, and whether they stop too. */
+  #heirs: Map<string, boolean> | undefined
 
   constructor(options: Partial<GossipOptions>, random: Random) {
     this.#options = { ...DEFAULT_GOSSIP_OPTIONS, ...options }
@@ -85,7 +86,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
         this.#rumours.accept(input.packet)
         break
       case 'hand-over':
-        this.#heirs ??= new Set()
+        this.#heirs ??= new Map()
         for (const peer of input.peers) this.#ask(peer, true)
         break
       case 'round':
@@ -115,6 +116,11 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   /** Whether the peer has yet to show that it has every unexpired packet. */
   awaitsHandOver(peer: string, now: number): boolean {
     return this.#heirs?.has(peer) !== true && this.#rumours.unexpired(now).next().done !== true
+  }
+
+  /** Whether the peer has every unexpired packet, and is stopping too. */
+  isStoppingHeir(peer: string): boolean {
+    return this.#heirs?.get(peer) === true
   }
 
   oldestOf(origin: string, life: number): number | undefined {
@@ -161,11 +167,15 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
 
   #ask(to: string, reply: boolean): void {
     const lives = this.#rumours.digest(this.#now)
-    this.#sink.push({ kind: 'send', to, message: { kind: 'digest', reply, lives } })
+    this.#sink.push({
+      kind: 'send',
+      to,
+      message: { kind: 'digest', reply, stopping: this.#heirs !== undefined, lives }
+    })
   }
 
   #answer(to: string, digest: Digest): void {
-    if (this.#rumours.confirm(digest, this.#now)) this.#heirs?.add(to)
+    if (this.#rumours.confirm(digest, this.#now)) this.#heirs?.set(to, digest.stopping)
     const isStopping = this.#heirs !== undefined
     for (const message of this.#rumours.lacking(digest, this.#now, this.#options.repairBytes, isStopping)) {
       this.#sink.push({ kind: 'send', to, message })
@@ -179,7 +189,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     if (this.#fanout === 0 && this.#rumours.quiet(this.#now)) return
     const sum = this.#rumours.sum(this.#now)
     for (const to of pick(peers, Math.max(1, this.#fanout), this.#random)) {
-      this.#sink.push({ kind: 'send', to, message: { kind: 'compare', sum } })
+      if (this.#heirs !== undefined) this.#ask(to, true)
+      else this.#sink.push({ kind: 'send', to, message: { kind: 'compare', sum } })
     }
     // An isolated node keeps its fanout until it has peers.
     if (peers.length > 0) this.#fanout = 0

@@ -13,7 +13,7 @@ export interface LiveRumour {
   readonly until: number
   /** Repairs omit the packet until this monotonic time, because the broadcast may still deliver it. */
   readonly repairAfter: number
-  /** Whether a peer is known to have it. */
+  /** Whether a peer is known to have had it before that peer began to stop. */
   isConfirmed: boolean
   /** The number of its rumours whose `spread()` has resolved on this node. */
   accepted: number
@@ -109,14 +109,14 @@ export class RumourStore {
     return this.unexpired(now).reduce((sum, { isConfirmed, accepted }) => (isConfirmed ? sum : sum + accepted), 0)
   }
 
-  /** Notes the packets that a peer has. Returns whether it has every unexpired one. */
-  confirm({ lives }: Pick<Digest, 'lives'>, now: number): boolean {
+  /** Notes the packets that a peer has, unless it is stopping. Returns whether it has every unexpired one. */
+  confirm({ lives, stopping }: Pick<Digest, 'lives' | 'stopping'>, now: number): boolean {
     const theirs = heardIn(lives)
     let hasAll = true
     for (const [key, state] of this.#origins) {
       const heard = theirs.get(key)
       for (const live of state.live.values()) {
-        if (heard?.has(live.packet.number)) live.isConfirmed = true
+        if (heard?.has(live.packet.number)) live.isConfirmed ||= !stopping
         else if (live.until > now) hasAll = false
       }
     }

@@ -50,6 +50,7 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
   fc.record({
     kind: fc.constant('digest' as const),
     reply: fc.boolean(),
+    stopping: fc.boolean(),
     lives: fc.array(fc.record({ origin: fc.string({ maxLength: 60 }), life: fc.nat(), heard: ranges }))
   }),
   fc.record({ kind: fc.constant('map-compare' as const), map, sum, version: sum }),
