@@ -69,6 +69,7 @@ const CENSUS = f.struct({
   token: f.count,
   version: f.count,
   ready: f.flag,
+  changedAt: f.count,
   extent: f.indexed(EXTENTS),
   floor: f.count,
   seen: SEEN,

@@ -147,6 +147,8 @@ export interface MapCensus {
   version: number
   /** Whether the sender's replica is ready. */
   ready: boolean
+  /** When the latest change that the sender knows of was made, in ms since the Unix epoch, or 0. */
+  changedAt: number
   floor: number
   seen: Seen
   buckets: readonly { readonly bucket: number; readonly dots: readonly Dot[] }[]

@@ -14,13 +14,15 @@ const STORED = f.map({
   /** How long the copy matters after its node has left or failed, in ms. Default `MAX_ABSENCE_MS`. */
   keep: f.optional(f.integer(0, MAX_ABSENCE_MS)),
   /** The time after which the copy is of no use in any case, in ms since the Unix epoch. */
-  until: f.optional(f.count)
+  until: f.optional(f.count),
+  /** The time up to which the copy has all changes. It is absent while the node keeps the copy up to date. */
+  asOf: f.optional(f.count)
 })
 
-const ABSENT = f.map({ peer: f.name(MAX_PEER_BYTES), name: f.text(MAX_LABEL_BYTES), until: f.count })
+const ABSENT = f.map({ peer: f.name(MAX_PEER_BYTES), name: f.text(MAX_LABEL_BYTES), until: f.count, asOf: f.count })
 
 export type StoredEntry = f.Infer<typeof STORED>
-/** A node that stores an item, and the time until which its copy matters, in ms since the Unix epoch. */
+/** A node that stores an item. Its copy has the changes up to `asOf` and matters until `until`, in ms since the Unix epoch. */
 export type CopyHolder = f.Infer<typeof ABSENT>
 
 /** These return undefined for an invalid entry. */

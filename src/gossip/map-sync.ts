@@ -181,7 +181,8 @@ export class MapSync {
     if (!this.#c.membership.isJoined) return map.unsafe
     const holders = this.#c.holders.of(map.id)
     if (!holders.some(stays)) {
-      if (this.#awaitedHolder() !== undefined) return map.unseen
+      const absent = this.#c.holders.absent(map.id)
+      if (absent !== undefined) return Math.max(map.unseen, map.writesSince(absent.asOf))
       // The map ends with this replica. That loses nothing if it is empty, or if no node is left to read it.
       return map.isTransient || map.state.size === 0 || this.#c.isWholeMesh() ? 0 : map.unseen
     }

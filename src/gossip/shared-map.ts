@@ -131,6 +131,7 @@ export class SharedMap {
     const change = this.state.write(this.#writer, key, value, time, replaced)
     if (change === undefined) return undefined
     this.#written = this.state.context.lastOf(this.#writer)
+    this.#noteChange()
     const made = this.#made
     made.version = this.replica.version
     made.writes++
@@ -255,12 +256,26 @@ export class SharedMap {
   }
 
   merge(changes: readonly MapChange[]): void {
+    const before = this.state.context.changes
     for (const change of changes) this.state.join(change)
+    // A replica that is not ready may be hearing an old rumour, and learns the time from its sources.
+    if (this.replica.isReady && this.state.context.changes > before) this.#noteChange()
     this.#checkOverfull()
+  }
+
+  #noteChange(time: number = Number.POSITIVE_INFINITY): void {
+    this.replica.changedAt = Math.max(this.replica.changedAt, Math.min(time, Math.floor(this.#c.now())))
+  }
+
+  /** The number of writes after a wall-clock time that are still live. It is at least 1 if anything has changed since. */
+  writesSince(time: number): number {
+    if (this.replica.changedAt <= time) return 0
+    return Math.max(1, [...this.state.cells()].filter((cell) => cell.time > time).length)
   }
 
   handle(input: ReplicaInput): ReplicaEffect[] {
     const effects: ReplicaEffect[] = []
+    if (input.kind === 'receive' && input.message.kind === 'map-census') this.#noteChange(input.message.changedAt)
     this.replica.handle(input, 0, effects)
     const isEqual =
       input.kind === 'receive' && input.message.kind === 'map-compare' && input.message.sum === this.state.sum

@@ -20,12 +20,12 @@ const MAX_ABSENT = 4_000
 const ANNOUNCERS = 8
 
 /**
- * A node announces each item that it stores. When the last such node leaves or fails, the members keep a record of it
- * and announce that, so newcomers learn it with the view. A node without a copy can then tell a new item from one whose
- * holder is away.
+ * A node announces each item that it stores. When the node with the newest copy leaves or fails, the members keep a
+ * record of it and announce that, so newcomers learn it with the view. A node without a copy can then tell a new item
+ * from one whose holder is away, and a node with an older copy can tell that it lacks changes.
  *
- * A record ends when it expires or a live member stores the item. Its expiry is a wall-clock time, so that passing it on
- * does not extend it. There is no timer: expired records are ignored, and removed at the next change of the members.
+ * A record ends when it expires or a live member has a copy that is as new. Its expiry is a wall-clock time, so that
+ * passing it on does not extend it. There is no timer: expired records are ignored, and removed at the next change of the members.
  */
 export class StoredCopies {
   readonly #membership: Membership
@@ -45,42 +45,49 @@ export class StoredCopies {
     this.#hold(item, { keep: Math.min(MAX_ABSENCE_MS, Math.ceil(keep)) })
   }
 
-  /** Announces a copy that no longer changes, and is of no use after `until`, in ms since the Unix epoch. */
-  holdUntil(item: string, until: number): void {
-    this.#hold(item, { until: Math.ceil(Math.min(until, this.#clock.now() + MAX_ABSENCE_MS)) })
+  /** Announces a copy that has the changes up to `asOf`, and is of no use after `until`. Both are in ms since the Unix epoch. */
+  holdUntil(item: string, until: number, asOf: number): void {
+    const latest = this.#clock.now() + MAX_ABSENCE_MS
+    this.#hold(item, { until: Math.ceil(Math.min(until, latest)), asOf: Math.floor(asOf) })
   }
 
   #hold(item: string, entry: StoredEntry): void {
     const known = this.#own.get(item)
-    if (known?.keep === entry.keep && known?.until === entry.until) return
+    if (known?.keep === entry.keep && known?.until === entry.until && known?.asOf === entry.asOf) return
     if (this.#set(STORED_PREFIX + item, entry)) this.#own.set(item, entry)
-    this.#forget(item)
+    const absent = this.#absent.get(item)
+    if (absent !== undefined && this.#covers(entry, absent)) this.#forget(item)
   }
 
   release(item: string): void {
     if (this.#own.delete(item)) this.#membership.delete(STORED_PREFIX + item)
   }
 
-  /** Another node, live or absent, whose stored copy of the item still matters. */
+  /** The other node, live or absent, with the newest of the item's copies that still matter. */
   holderOf(item: string): CopyHolder | undefined {
-    const holder = this.#liveHolderOf(item) ?? this.#absent.get(item)
-    return holder !== undefined && holder.until > this.#clock.now() ? holder : undefined
-  }
-
-  #liveHolderOf(item: string): CopyHolder | undefined {
+    const absent = this.#absent.get(item)
+    let newest = absent !== undefined && absent.until > this.#clock.now() ? absent : undefined
     for (const member of this.#membership.members()) {
       const holder = this.#asHolder(member, item)
-      if (holder !== undefined) return holder
+      if (holder !== undefined && holder.asOf >= (newest?.asOf ?? 0)) newest = holder
     }
-    return undefined
+    return newest
   }
 
-  #asHolder({ record: { peer, name }, entries }: Member, item: string): CopyHolder | undefined {
-    const entry = readStoredEntry(entries.get(STORED_PREFIX + item)?.value)
+  #asHolder(member: Member, item: string): CopyHolder | undefined {
+    const entry = entryOf(member, item)
     if (entry === undefined) return undefined
+    const { peer, name } = member.record
     const now = Math.floor(this.#clock.now())
     const until = Math.min(now + (entry.keep ?? MAX_ABSENCE_MS), entry.until ?? Number.POSITIVE_INFINITY)
-    return until > now ? { peer, name, until } : undefined
+    return until > now ? { peer, name, until, asOf: entry.asOf ?? now } : undefined
+  }
+
+  /** Whether a live node's copy still matters, and has every change that the absent node has. */
+  #covers(entry: StoredEntry | undefined, absent: CopyHolder): boolean {
+    if (entry === undefined) return false
+    const { until = Number.POSITIVE_INFINITY, asOf = Number.POSITIVE_INFINITY } = entry
+    return until > this.#clock.now() && asOf >= absent.asOf
   }
 
   #onMembership(event: MembershipEvent): void {
@@ -100,7 +107,7 @@ export class StoredCopies {
   #onStored(member: Member, item: string): void {
     const absent = this.#absent.get(item)
     if (absent === undefined) return
-    if (absent.peer === member.record.peer || this.#asHolder(member, item) !== undefined) this.#forget(item)
+    if (absent.peer === member.record.peer || this.#covers(entryOf(member, item), absent)) this.#forget(item)
   }
 
   #onDeparture(member: Member): void {
@@ -118,9 +125,9 @@ export class StoredCopies {
     // The margin allows for skew, and keeps a wrong clock from making a record permanent.
     if (holder.until <= now || holder.until > now + 2 * MAX_ABSENCE_MS) return false
     const known = this.#absent.get(item)
-    if (known !== undefined && known.until >= holder.until) return false
-    const own = this.#own.get(item)
-    if ((own !== undefined && (own.until ?? Number.POSITIVE_INFINITY) > now) || this.#liveHolderOf(item)) return false
+    if ((known !== undefined && known.asOf >= holder.asOf) || this.#covers(this.#own.get(item), holder)) return false
+    const members = Iterator.from(this.#membership.members())
+    if (members.some((member) => this.#covers(entryOf(member, item), holder))) return false
     this.#absent.set(item, holder)
     if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!)
     return true
@@ -146,7 +153,7 @@ export class StoredCopies {
     const holder = this.#absent.get(item)!
     const announced = this.#announced.get(item)
     // Members note one departure at slightly different times, which is not worth another update.
-    if (announced?.peer === holder.peer && holder.until - announced.until < 60_000) return
+    if (announced?.peer === holder.peer && holder.asOf - announced.asOf < 60_000) return
     if (this.#set(ABSENT_PREFIX + item, holder)) this.#announced.set(item, holder)
   }
 
@@ -167,11 +174,15 @@ export class StoredCopies {
   }
 }
 
-/** The error of a call that has waited in vain for the only stored copy of `subject`, such as `map "flags"`. */
+function entryOf({ entries }: Member, item: string): StoredEntry | undefined {
+  return readStoredEntry(entries.get(STORED_PREFIX + item)?.value)
+}
+
+/** The error of a call that has waited in vain for the newest stored copy of `subject`, such as `map "flags"`. */
 export function holderAway(subject: string, { peer, name, until }: CopyHolder): MeshError {
   const date = new Date(until).toISOString()
   const text =
-    `Timed out waiting for ${subject}. Node "${name}" (${peer}) stores it, and no running node serves it. ` +
+    `Timed out waiting for ${subject}. Node "${name}" (${peer}) has its newest stored copy, and no running node serves it. ` +
     'Start that node with its dataDir and its program, and try again. ' +
     `If its data is gone for good, use another name for the ${subject}, or wait until ${date}, when it starts afresh.`
   return new MeshError('ERR_TIMEOUT', text, { details: { peers: [peer], until } })

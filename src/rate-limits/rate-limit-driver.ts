@@ -53,7 +53,8 @@ export class RateLimitDriver implements LinkHandler {
 
   /** Announces the stored limits, so that no peer starts one afresh before this node's program has created it. */
   start(): void {
-    for (const [id, expiry] of this.#stored.expiries()) this.#components.copies.holdUntil(ENTRY_PREFIX + id, expiry)
+    for (const [id, expiry] of this.#stored.expiries())
+      this.#components.copies.holdUntil(ENTRY_PREFIX + id, expiry, this.#stored.savedAt(id))
   }
 
   create(definition: Omit<RateLimit, 'ready'>): RateLimit {

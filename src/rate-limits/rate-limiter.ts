@@ -20,7 +20,7 @@ export interface RateLimiterComponents {
   membership: Membership
   stored: StoredBuckets
   copies: StoredCopies
-  /** Whether another live participant has the buckets. */
+  /** Whether another live participant has the newest buckets. */
   isServed: () => boolean
   send: (to: string, message: RateMessage) => void
   emit: (event: RateLimitEvent) => void
@@ -74,6 +74,7 @@ export class RateLimiter {
   /** The condition that `drain` waits for. */
   #awaited: { isMet: () => boolean; resolve: () => void } | undefined
   #isRestored = false
+  #hasSettled = false
   /** Whether the node has been in the mesh since it last began to settle. */
   #hasJoined = false
   #attempts = 0
@@ -104,6 +105,15 @@ export class RateLimiter {
   /** Whether the limit takes part in the protocol. */
   get isShared(): boolean {
     return this.definition.distributed && this.#isRestored && !this.#closing.signal.aborted
+  }
+
+  /** Whether another node may have newer buckets. Storing the table now would make it look like the newest. */
+  get #mayBeOutdated(): boolean {
+    return this.definition.distributed && !this.#hasSettled && !this.#machine.table.isInformed
+  }
+
+  get #hasNewestBuckets(): boolean {
+    return !this.#mayBeOutdated && this.#machine.table.hasHistory
   }
 
   /** After it has rejected with `ERR_NOT_JOINED` or `ERR_TIMEOUT`, the next read starts a new wait. */
@@ -180,13 +190,14 @@ export class RateLimiter {
   }
 
   /**
-   * A node that settles without the buckets would start the limit afresh, so it waits while another node only stores them.
+   * A node that settles without the newest buckets would grant tokens again, so it waits while another node only stores them.
    * `tickets` has the latest ticket at each earlier check, which tells how long the calls have waited.
    */
   #settleUnlessHeld(attempt: number, tickets: number[]): void {
     if (attempt !== this.#attempts || this.#closing.signal.aborted) return
     const holder = this.#awaitedHolder()
     if (holder === undefined) {
+      this.#hasSettled = true
       this.handle({ kind: 'settle' })
       return
     }
@@ -196,9 +207,10 @@ export class RateLimiter {
   }
 
   #awaitedHolder(): CopyHolder | undefined {
-    if (!this.isShared || this.#machine.table.hasHistory) return undefined
-    const holder = this.#components.copies.holderOf(ENTRY_PREFIX + this.definition.id)
-    return holder === undefined || this.#components.isServed() ? undefined : holder
+    if (!this.isShared || this.#hasNewestBuckets) return undefined
+    const { copies, stored, isServed } = this.#components
+    const holder = copies.holderOf(ENTRY_PREFIX + this.definition.id)
+    return holder === undefined || holder.asOf <= stored.savedAt(this.definition.id) || isServed() ? undefined : holder
   }
 
   #holderAway(holder: CopyHolder): MeshError {
@@ -243,7 +255,7 @@ export class RateLimiter {
   /** Returns the version of the entry. */
   #announce(changes?: Partial<RateEntry>): number {
     this.#closing.signal.throwIfAborted()
-    const informed = this.#machine.table.hasHistory || undefined
+    const informed = this.#hasNewestBuckets || undefined
     const fields = Object.entries({ ...this.#entry, informed, ...changes }).filter(([, value]) => value !== undefined)
     this.#entry = Object.fromEntries(fields) as unknown as RateEntry
     return this.#components.membership.set(ENTRY_PREFIX + this.definition.id, this.#entry)
@@ -282,8 +294,8 @@ export class RateLimiter {
     this.#machine.handle(input, this.#components.clock.monotonic(), effects)
     for (const effect of effects) this.#apply(effect)
     const { table } = this.#machine
-    if (!this.#entry.informed && this.isShared && table.hasHistory) this.#announce()
-    if (this.#storeTimer === undefined && table.changed?.size) this.#storeSoon()
+    if (!this.#entry.informed && this.isShared && this.#hasNewestBuckets) this.#announce()
+    if (this.#storeTimer === undefined && table.changed?.size && !this.#mayBeOutdated) this.#storeSoon()
     if (this.#machine.isReady) this.#ready?.resolve()
     if (this.#awaited?.isMet()) this.#awaited.resolve()
     this.#wakeup.arm()
@@ -372,11 +384,12 @@ export class RateLimiter {
     if (this.isShared && table.size > 0) {
       this.handle({ kind: 'tick' })
       const fullAt = clock.now() + refillTimeOf(table.buckets(), table.quota)
-      if (stored.isDurable) copies.holdUntil(ENTRY_PREFIX + this.definition.id, fullAt)
+      if (stored.isDurable && !this.#mayBeOutdated)
+        copies.holdUntil(ENTRY_PREFIX + this.definition.id, fullAt, clock.now())
       // Of two participants that stop at once, at least one has the other's entry after this wait.
       const announced = membership.announced(this.#announce({ stopping: true }))
       await withDeadline(announced, clock, { timeout: SUCCESSOR_MS }).catch(() => {})
-    }
+    } else if (this.isShared) copies.release(ENTRY_PREFIX + this.definition.id)
     this.handle({ kind: 'leave' })
     await this.#until(() => this.#machine.isHandedOver)
     this.close(stopped)
@@ -390,7 +403,7 @@ export class RateLimiter {
 
   /** Stores the buckets of a closed limit, once. Never rejects. */
   save(): Promise<void> | undefined {
-    if (!this.#isRestored) return undefined
+    if (!this.#isRestored || this.#mayBeOutdated) return undefined
     this.#saving ??= this.#components.stored.write(this.definition, this.#machine.table).catch(() => {
       this.#hasSaveFailed = true
     })

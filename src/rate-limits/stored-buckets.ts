@@ -8,8 +8,8 @@ import type { Store } from '../storage/types.ts'
 import { fillTimeOf } from './core/quotas.ts'
 
 /**
- * A record's key is `rate-limits/<id>/<expiry>.<page>`. By the expiry, all of its buckets are full again. The page of a
- * distributed limit ends in `SHARED`, so that a starting node can announce the limit without reading it.
+ * A record's key is `rate-limits/<id>/<expiry>.<savedAt>.<page>`. By the expiry, all of its buckets are full again. The
+ * page of a distributed limit ends in `SHARED`. A starting node can therefore announce the limit without reading it.
  */
 const PREFIX = 'rate-limits/'
 const SHARED = 's'
@@ -84,10 +84,20 @@ export class StoredBuckets {
   /** For each distributed limit, the time by which all its buckets are full, in ms since the Unix epoch. */
   *expiries(): Iterable<[id: string, expiry: number]> {
     if (!this.isDurable) return
-    for (const [id, keys] of this.#list()) {
-      const expiry = keys.reduce((latest, key) => (key.endsWith(SHARED) ? Math.max(latest, expiryOf(key)) : latest), 0)
+    for (const id of this.#list().keys()) {
+      const expiry = this.#latest(id, expiryOf)
       if (expiry > 0) yield [id, expiry]
     }
+  }
+
+  /** When a distributed limit was last stored, in ms since the Unix epoch, or 0. */
+  savedAt(id: string): number {
+    return this.isDurable ? this.#latest(id, savedAtOf) : 0
+  }
+
+  #latest(id: string, timeOf: (key: string) => number): number {
+    const keys = this.#list().get(id) ?? []
+    return keys.reduce((latest, key) => (key.endsWith(SHARED) ? Math.max(latest, timeOf(key)) : latest), 0)
   }
 
   /** Replaces the limit's records. All writes are submitted before it returns, so closing the store completes them. */
@@ -137,7 +147,7 @@ export class StoredBuckets {
     for (let at = 0; at < all.length; at += BUCKETS_PER_RECORD) {
       const buckets = all.slice(at, at + BUCKETS_PER_RECORD)
       const expiry = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(savedAt + fillTimeOf(quota)))
-      const key = `${PREFIX}${id}/${expiry}.${this.#page++}${distributed ? SHARED : ''}`
+      const key = `${PREFIX}${id}/${expiry}.${savedAt}.${this.#page++}${distributed ? SHARED : ''}`
       records.set(id, keys)
       keys.push(key)
       writes.push(store.write([{ key, value: BUCKETS_RECORD.encode({ format: FORMAT, savedAt, rest, buckets }) }]))
@@ -180,4 +190,8 @@ export class StoredBuckets {
 
 function expiryOf(key: string): number {
   return Number.parseInt(key.slice(key.lastIndexOf('/') + 1), 10)
+}
+
+function savedAtOf(key: string): number {
+  return Number(key.split('.').at(-2))
 }

@@ -83,6 +83,25 @@ describe('a stored map whose only holder is away', () => {
     await assert.rejects(map.flush(), AWAY)
     await assert.rejects(mesh.nodes[0]!.stop(), abandoned(2))
   })
+
+  for (const change of ['write', 'deletion', 'nothing']) {
+    it(`${change === 'nothing' ? 'lets the last replica stop' : `fails the stop of the last replica with a ${change}`} from another node`, async () => {
+      await using mesh = await storingMesh(4)
+      const [first] = [await ready(mesh, 2, IN_MEMORY), await ready(mesh, 3, IN_MEMORY)]
+      first.set('early', 1)
+      await first.flush()
+      await mesh.nodes[1]!.stop()
+      await mesh.advance(1_000)
+      if (change === 'write') first.set('model', 'small')
+      if (change === 'deletion') first.delete('model')
+      await mesh.nodes[2]!.stop()
+      await mesh.advance(15_000)
+      await ready(mesh, 0, IN_MEMORY)
+      await mesh.nodes[3]!.stop()
+      const stop = mesh.nodes[0]!.stop()
+      await (change === 'nothing' ? stop : assert.rejects(stop, abandoned(1)))
+    })
+  }
 })
 
 describe('a map in memory that no other node holds', () => {

@@ -20,7 +20,15 @@ interface Gossiper extends TestNode {
   heard: unknown[]
 }
 
-const CENSUS = { kind: 'map-census', version: 0, ready: true, floor: 0, buckets: [], extent: 'whole' } as const
+const CENSUS = {
+  kind: 'map-census',
+  version: 0,
+  ready: true,
+  changedAt: 0,
+  floor: 0,
+  buckets: [],
+  extent: 'whole'
+} as const
 const TOPIC = 'config.changed'
 const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data)).rest
 

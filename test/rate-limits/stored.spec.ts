@@ -57,6 +57,45 @@ describe('a stored rate limit', () => {
     })
   }
 
+  /** Node 2 has stopped with a copy that lacks the last 10 of the 22 tokens that node 1 has granted. */
+  async function outdatedMesh(how: string): Promise<Mesh> {
+    const mesh = await usedMesh()
+    await join(mesh.nodes[2]!)
+    await mesh.nodes[2]!.stop()
+    await take(mesh.nodes[1]!, 10)
+    await mesh.advance(1_500)
+    if (how === 'crashed') mesh.crash(1)
+    else await mesh.nodes[1]!.stop()
+    await mesh.advance(15_000)
+    return mesh
+  }
+
+  for (const how of ['stopped', 'crashed', 'restarted']) {
+    it(`grants nothing from an older copy while the node with the newest has ${how}`, async () => {
+      await using mesh = await outdatedMesh(how)
+      if (how === 'restarted') await mesh.restart(1)
+      // A stop must not make the older copy look new.
+      for (let starts = 0; starts < 2; starts++) {
+        if (starts > 0) await mesh.nodes[2]!.stop()
+        await assert.rejects(join(await mesh.restart(2)), AWAY)
+      }
+      await assert.rejects(join(mesh.nodes[0]!), AWAY)
+      await join(how === 'restarted' ? mesh.nodes[1]! : await mesh.restart(1))
+      assert.equal(await take(mesh.nodes[2]!), 8)
+    })
+  }
+
+  for (const isRunning of [false, true]) {
+    it(`does not wait for an older copy on a node that is ${isRunning ? 'running' : 'away'}`, async () => {
+      await using mesh = await outdatedMesh('stopped')
+      await mesh.restart(2)
+      await mesh.advance(2_000)
+      if (!isRunning) await mesh.nodes[2]!.stop()
+      await mesh.run(join(await mesh.restart(1)), { limit: 3_000 })
+      assert.equal(await take(mesh.nodes[1]!), 8)
+    })
+  }
+
   it('is awaited only until its buckets would be full', async () => {
     const options = { ...DAILY, refillRate: 2 }
     await using mesh = await usedMesh(options)

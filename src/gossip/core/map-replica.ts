@@ -36,6 +36,8 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
   isReady = false
   /** The highest version that a peer has confirmed, or 0. */
   confirmed = 0
+  /** The wall-clock time of the latest known change. Deletions leave no cell, so the state cannot tell it. */
+  changedAt = 0
   readonly #name: string
   readonly #map: ObservedRemoveMap
   readonly #random: Random
@@ -143,7 +145,11 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
     const { cells, ...census } = this.#map.answer(digest, ANSWER_BYTES, this.#random())
     for (const changes of framed(cells)) sink.push({ kind: 'send', to, message: { kind: 'map-changes', map, changes } })
     const state = { token: digest.token, version: this.#unconfirmed, ready: this.isReady && !this.#map.isOverfull }
-    sink.push({ kind: 'send', to, message: { kind: 'map-census', map, ...state, ...census } })
+    sink.push({
+      kind: 'send',
+      to,
+      message: { kind: 'map-census', map, changedAt: this.changedAt, ...state, ...census }
+    })
     if (digest.reply) this.#ask(to, { reply: false, isDetailed: false }, sink)
   }
 }

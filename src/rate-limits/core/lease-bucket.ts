@@ -65,7 +65,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     return false
   }
 
-  get table(): Pick<BucketTable, 'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'changed'> {
+  get table(): Pick<
+    BucketTable,
+    'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'isInformed' | 'changed'
+  > {
     return this.#state.table
   }
 

@@ -74,6 +74,7 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
     version: sum,
     floor: sum,
     ready: fc.boolean(),
+    changedAt: sum,
     extent: fc.constantFrom(...EXTENTS),
     buckets
   })
@@ -137,6 +138,7 @@ describe('the gossip codec', () => {
       token: 1,
       version: 0,
       ready: true,
+      changedAt: 0,
       floor: 0,
       seen: [],
       extent: 'whole',
