@@ -83,7 +83,7 @@ export interface MembershipDriverOptions extends Partial<MembershipOptions> {
   bootstrap?: readonly string[] | BootstrapSource
   /** Whether discovery modules find peers. Such a node is no seed. Default false. */
   hasDiscovery?: boolean
-  /** Set on a node that has a fixed port and no disk. As a seed, it waits briefly for former peers. Default false. */
+  /** Set on a node that has a fixed port and no disk. It waits for former peers before it founds a mesh. Default false. */
   mayHaveForgotten?: boolean
   /** Validity of the signed record in ms. It is renewed halfway through. Default: one hour. */
   recordLifetime?: number

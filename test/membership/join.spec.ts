@@ -178,14 +178,29 @@ describe('joining the mesh', () => {
     }
   })
 
-  it('waits for former peers on a seed without a disk, whether or not it lists itself, but not to found a mesh', async () => {
+  it('waits for former peers before nodes without a disk found a mesh in any way', async () => {
     const nodes = new Nodes()
     const lists = { a: [], b: ['b'], c: ['c', 'd'], d: ['c', 'd'] }
     for (const [name, list] of Object.entries(lists)) await nodes.start(name, list, { mayHaveForgotten: true })
     await nodes.advance(3_500)
-    assert.deepEqual(nodes.joined, ['c', 'd'])
+    assert.deepEqual(nodes.joined, [])
     await nodes.advance(1_000)
     assert.deepEqual(nodes.joined, ['a', 'b', 'c', 'd'])
+  })
+
+  it('gives a seed without a disk the view of its former peers, even if a new node dials it first', async () => {
+    for (let seed = 0; seed < 10; seed++) {
+      const nodes = new Nodes(seed)
+      await nodes.start('seed')
+      await nodes.start('old', ['seed'])
+      await nodes.advance(3_000)
+      await nodes.stop('seed', 'leave')
+      await nodes.advance(2_000 * seed)
+      const started = [await nodes.start('seed', [], { mayHaveForgotten: true }), await nodes.start('new', ['seed'])]
+      const views = Promise.all(started.map(viewOnJoin))
+      await nodes.advance(5_000)
+      for (const view of await views) assert.ok(view.includes('old'), `seed ${seed}`)
+    }
   })
 
   it('resumes after an outage only with the entries of the members that were thought dead', async () => {

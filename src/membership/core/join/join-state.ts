@@ -45,8 +45,6 @@ export class JoinState {
   #plan: JoinPlan = { hasBootstrap: false, hasDiscovery: false, remembered: [] }
   /** Until this monotonic time, only the first rule applies. */
   #graceUntil = Number.NEGATIVE_INFINITY
-  /** Until this monotonic time, the second rule does not apply. */
-  #seedGraceUntil = Number.NEGATIVE_INFINITY
   #hadPeers = false
   /** Set while the node is alone because its last peer has left. It is joined until this monotonic time. */
   #remainsUntil: number | undefined
@@ -64,8 +62,7 @@ export class JoinState {
     this.#plan = plan
     for (const { peer } of plan.remembered) this.#former.add(peer)
     const expectsPeers = plan.hasDiscovery || plan.remembered.some(({ hasLeft }) => hasLeft !== true)
-    if (expectsPeers) this.#graceUntil = this.#view.now + GRACE_MS
-    if (expectsPeers || plan.mayHaveForgotten) this.#seedGraceUntil = this.#view.now + GRACE_MS
+    if (expectsPeers || plan.mayHaveForgotten) this.#graceUntil = this.#view.now + GRACE_MS
   }
 
   read(targets: readonly string[], sources?: ReadonlyMap<string, string>): void {
@@ -186,8 +183,9 @@ export class JoinState {
       this.#bootstrap.reported(founding.leads)
     }
     const joining = [...view.contacts.values()].filter(({ isJoining }) => isJoining).map(({ peer }) => peer)
-    const awaits = view.now < this.#graceUntil ? undefined : this.#awaited(joining)
-    if ((view.now >= this.#seedGraceUntil && this.#isSeed) || isFounder(view.own.peer, awaits, founders)) this.#join()
+    const mayFound = view.now >= this.#graceUntil
+    const awaits = mayFound ? this.#awaited(joining) : undefined
+    if ((mayFound && this.#isSeed) || isFounder(view.own.peer, awaits, founders)) this.#join()
     else this.#announce(joining.length === 0 ? undefined : { awaits, leads: this.#bootstrap.leads })
   }
 
