@@ -114,7 +114,7 @@ function packet(text: string): Uint8Array {
 
 const rumours: readonly GossipMessage[] = [
   { kind: 'compare', sum: 12 },
-  { kind: 'digest', reply: true, lives: [{ origin: 'peer', life: 7, heard: [1, 3] }] },
+  { kind: 'digest', reply: true, stopping: false, lives: [{ origin: 'peer', life: 7, heard: [1, 3] }] },
   { kind: 'packet', packet: openPacket(packet('short')), hops: 2, age: 12 },
   { kind: 'map-compare', map: 'flags', sum: 4, version: 9 },
   {
@@ -135,6 +135,7 @@ const rumours: readonly GossipMessage[] = [
     token: 5,
     version: 9,
     ready: true,
+    changedAt: 5,
     extent: 'whole',
     floor: 2,
     seen,
