@@ -16,15 +16,23 @@ const STORED = f.map({
   /** The time after which the copy is of no use in any case, in ms since the Unix epoch. */
   until: f.optional(f.count),
   /** The time up to which the copy has all changes. It is absent while the node keeps the copy up to date. */
-  asOf: f.optional(f.count)
+  asOf: f.optional(f.count),
+  /** A lower bound on the progress of a map's copy. It is absent until the node's replica has been ready. */
+  progress: f.optional(f.count)
 })
 
-const ABSENT = f.map({ peer: f.name(MAX_PEER_BYTES), name: f.text(MAX_LABEL_BYTES), until: f.count, asOf: f.count })
+export const COPY_HOLDER = f.map({
+  peer: f.name(MAX_PEER_BYTES),
+  name: f.text(MAX_LABEL_BYTES),
+  until: f.count,
+  asOf: f.count,
+  progress: f.optional(f.count)
+})
 
 export type StoredEntry = f.Infer<typeof STORED>
 /** A node that stores an item. Its copy has the changes up to `asOf` and matters until `until`, in ms since the Unix epoch. */
-export type CopyHolder = f.Infer<typeof ABSENT>
+export type CopyHolder = f.Infer<typeof COPY_HOLDER>
 
 /** These return undefined for an invalid entry. */
 export const readStoredEntry = f.lenient(STORED).decode
-export const readAbsentEntry = f.lenient(ABSENT).decode
+export const readAbsentEntry = f.lenient(COPY_HOLDER).decode

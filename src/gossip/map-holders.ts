@@ -58,7 +58,15 @@ export class MapHolders {
 
   /** A node that stores the map and has left or failed, unless a live one stores it too. */
   absent(map: string): CopyHolder | undefined {
-    const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)
+    return this.#ifAbsent(this.#c.copies.holderOf(ENTRY_PREFIX + map))
+  }
+
+  /** A node that has left or failed, and whose stored copy is known to have more than this progress. */
+  ahead(map: string, progress: () => number): CopyHolder | undefined {
+    return this.#ifAbsent(this.#c.copies.aheadOf(ENTRY_PREFIX + map, progress))
+  }
+
+  #ifAbsent(holder: CopyHolder | undefined): CopyHolder | undefined {
     const state = holder && this.#c.membership.member(holder.peer)?.state
     return state === 'alive' || state === 'suspect' ? undefined : holder
   }

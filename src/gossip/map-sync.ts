@@ -7,6 +7,7 @@ import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { holderAway } from '../membership/stored-copies.ts'
+import { CopyAnnouncer } from './copy-announcer.ts'
 import type { ReplicaInput } from './core/map-replica.ts'
 import { type Holder, MapSources, type ReplicaState } from './core/map-sources.ts'
 import type { MapHolders } from './map-holders.ts'
@@ -48,7 +49,7 @@ const LINGER_MS = 10_000
 /**
  * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
  * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
- * Without a stored copy of its own, it then still waits for an absent node that stores the map.
+ * It then still waits for an absent node that stores the map, if it has no stored copy or one with less progress.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
  * others, since it may be the only one that has them. A stored replica that the program has not opened fetches nothing,
@@ -56,6 +57,7 @@ const LINGER_MS = 10_000
  */
 export class MapSync {
   readonly map: SharedMap
+  readonly copy: CopyAnnouncer
   /** The peer whose ready replica has confirmed the latest hand-over. */
   taker: string | undefined
   readonly #c: Components
@@ -84,6 +86,7 @@ export class MapSync {
   constructor(map: SharedMap, components: Components) {
     this.map = map
     this.#c = components
+    this.copy = new CopyAnnouncer(map, components.copies)
   }
 
   open(wasStored: boolean): void {
@@ -151,7 +154,7 @@ export class MapSync {
       await map.save().catch((error: unknown) => {
         if (!isEnding) throw error
       })
-      this.#announceCopy()
+      this.copy.announce(isEnding)
       if (map.unconfirmed > 0 || (isEnding && map.state.context.changes > 0)) await this.#replicate(isEnding)
       await map.save()
     } finally {
@@ -194,8 +197,10 @@ export class MapSync {
   /** The absent node whose stored copy this replica lacks, or would outlast the writes that only this replica has. */
   #awaitedHolder(): CopyHolder | undefined {
     const { map } = this
-    const isNeeded = map.replica.isReady ? map.unseen > 0 : !this.#wasStored
-    return isNeeded ? this.#c.holders.absent(map.id) : undefined
+    const { holders } = this.#c
+    if (map.replica.isReady) return map.unseen > 0 ? holders.absent(map.id) : undefined
+    const ahead = holders.ahead(map.id, () => map.fetchedProgress())
+    return ahead ?? (this.#wasStored ? undefined : holders.absent(map.id))
   }
 
   /** Hands the replica over and releases it. After a failure, the next round tries again. Never rejects. */
@@ -223,7 +228,7 @@ export class MapSync {
   round(): void {
     const { map } = this
     if (map.isLoaded) map.save().catch(() => {})
-    this.#announceCopy()
+    this.copy.announce()
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
     else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS))
       void this.close()
@@ -385,14 +390,8 @@ export class MapSync {
     else if (!map.isOpen || (this.#wasStored && state === 'opening')) state = 'stored'
     if (this.#entry?.state !== state)
       this.#entry = { state, version: this.#c.membership.set(ENTRY_PREFIX + map.id, state) }
-    this.#announceCopy()
+    this.copy.announce()
     return this.#entry.version
-  }
-
-  /** Writes that were made before the replica was ready are no copy of the map. */
-  #announceCopy(): void {
-    const { map } = this
-    if (map.isStored && map.replica.isReady) this.#c.copies.hold(ENTRY_PREFIX + map.id)
   }
 }
 

@@ -5,6 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import { decodeChanges, encodeChanges } from '../../protocols/gossip/map-codec.ts'
 import type { MapChange, MapMessage } from '../../protocols/gossip/messages.ts'
+import { STORED_PREFIX } from '../../protocols/overlay/stored-copies.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { elementOf } from './collections.ts'
@@ -63,6 +64,9 @@ export class Maps {
     const deliver = async (id: string): Promise<void> => (this.#isDraining ? undefined : this.#addStored(id)?.close())
     this.#deliveries = new MapDeliveries({ ...components, holders: this.#holders, deliver })
     components.membership.subscribe((event) => {
+      if (event.kind === 'member-down')
+        for (const [id, { copy }] of this.#replicas)
+          if (event.member.entries.has(STORED_PREFIX + ENTRY_PREFIX + id)) copy.holderDeparted()
       if (event.kind !== 'entry' || event.entry.value !== 'leaving' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
       // The peer has had the broadcasts up to now.
       this.#replicas.get(event.entry.key.slice(ENTRY_PREFIX.length))?.map.markSeen()

@@ -72,6 +72,8 @@ export class SharedMap {
   #shared: Progress
   /** The number of local writes that some peer has had, whether or not it has confirmed them. */
   #shown = 0
+  /** The progress that local writes have added since the map was opened, while the replica was not ready. */
+  #earlyProgress = 0
 
   constructor(id: string, components: SharedMapComponents) {
     this.id = id
@@ -131,6 +133,7 @@ export class SharedMap {
     const change = this.state.write(this.#writer, key, value, time, replaced)
     if (change === undefined) return undefined
     this.#written = this.state.context.lastOf(this.#writer)
+    if (!this.replica.isReady) this.#earlyProgress += change.over.length + Number(change.cell !== undefined)
     this.#noteChange()
     const made = this.#made
     made.version = this.replica.version
@@ -206,6 +209,12 @@ export class SharedMap {
   open(): void {
     this.opening = { isOpen: true }
     this.replica.isReady = false
+    this.#earlyProgress = 0
+  }
+
+  /** The progress of what a replica that is not ready has loaded and fetched. */
+  fetchedProgress(): number {
+    return this.state.progress() - this.#earlyProgress
   }
 
   /** Call once the replica has the map's contents. */

@@ -8,6 +8,7 @@ import { PeerMemory, seedsOf } from './core/rejoin/peer-memory.ts'
 import type { RememberedPeer } from './core/rejoin/peer-record.ts'
 import { PeerSearch } from './core/rejoin/peer-search.ts'
 import type { MembershipDriver } from './driver.ts'
+import type { HolderStore } from './holder-store.ts'
 import { decodePeerRecord, encodePeerRecord, PEERS_KEY } from './stored-peers.ts'
 import type { PeersForgottenEvent } from './types.ts'
 
@@ -35,6 +36,8 @@ interface Components {
   readonly clock: Clock
   readonly rng: RandomSource
   readonly store: Store
+  /** Stored and forgotten together with the peers. */
+  readonly holders: HolderStore
   emit(event: PeersForgottenEvent): void
 }
 
@@ -56,14 +59,16 @@ export class Rejoiner {
 
   /** The host must be listening. `restore` is the id of the folder's latest restore. */
   async start({ bootstrap, bootstrapFile: file = '' }: Config, restore: string): Promise<void> {
-    const { host, membership, clock, rng, store } = this.#components
+    const { host, membership, clock, rng, store, holders } = this.#components
     // The store reports damage, and membership reports an unreadable file.
     const reading = store.get(PEERS_KEY).then((bytes) => bytes && decodePeerRecord(bytes))
     const stored = await reading.catch(() => undefined)
     const addresses = file === '' ? bootstrap : await bootstrapFile(file)().catch(() => [])
-    if (this.#dials.signal.aborted) return
     const origin = { restore, file, seeds: seedsOf(addresses, host.peer, host.addresses()) }
-    const memory = (this.#memory = new PeerMemory(stored, origin, store.id))
+    const memory = new PeerMemory(stored, origin, store.id)
+    if (stored !== undefined && memory.discarded === undefined) await holders.load()
+    if (this.#dials.signal.aborted) return
+    this.#memory = memory
     this.#announce(memory.tag, memory.discarded)
     membership.remembered = memory.peers
     this.#search = new PeerSearch(memory.peers, () => rng.random())
@@ -105,7 +110,7 @@ export class Rejoiner {
   }
 
   #review(isLast: boolean): void {
-    const { host, membership, clock, store } = this.#components
+    const { host, membership, clock, store, holders } = this.#components
     const memory = this.#memory
     if (memory === undefined) return
     this.#reviewedAt = clock.monotonic()
@@ -120,6 +125,7 @@ export class Rejoiner {
     }
     // Reaching a remembered peer counts as a join, so peers that were met outside the mesh must not be remembered.
     if (membership.isJoined) memory.observe(members, membership.self, clock.now())
+    holders.save(isLast)
     // On a full disk, a failing write would take the other writes of its group with it.
     const record = store.full ? undefined : memory.takeWrite(clock.monotonic(), isLast)
     if (record === undefined) return

@@ -3,6 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import {
   ABSENT_PREFIX,
+  COPY_HOLDER,
   type CopyHolder,
   MAX_ABSENCE_MS,
   readAbsentEntry,
@@ -19,6 +20,8 @@ const MAX_ABSENT = 4_000
 /** Only the members with the lowest peer IDs announce their records, so that a large view does not repeat them. */
 const ANNOUNCERS = 8
 
+export type HolderRecord = readonly [item: string, holder: CopyHolder]
+
 /**
  * A node announces each item that it stores. When the node with the newest copy leaves or fails, the members keep a
  * record of it and announce that, so newcomers learn it with the view. A node without a copy can then tell a new item
@@ -28,6 +31,8 @@ const ANNOUNCERS = 8
  * passing it on does not extend it. There is no timer: expired records are ignored, and removed at the next change of the members.
  */
 export class StoredCopies {
+  /** Rises whenever `records` may have changed, apart from the times of live holders. */
+  revision = 0
   readonly #membership: Membership
   readonly #clock: Pick<Clock, 'now'>
   readonly #own = new Map<string, StoredEntry>()
@@ -45,6 +50,11 @@ export class StoredCopies {
     this.#hold(item, { keep: Math.min(MAX_ABSENCE_MS, Math.ceil(keep)) })
   }
 
+  /** Announces the copy of a map that this node keeps up to date, and that has at least this progress. */
+  holdAt(item: string, progress: number): void {
+    this.#hold(item, { progress })
+  }
+
   /** Announces a copy that has the changes up to `asOf`, and is of no use after `until`. Both are in ms since the Unix epoch. */
   holdUntil(item: string, until: number, asOf: number): void {
     const latest = this.#clock.now() + MAX_ABSENCE_MS
@@ -53,7 +63,8 @@ export class StoredCopies {
 
   #hold(item: string, entry: StoredEntry): void {
     const known = this.#own.get(item)
-    if (known?.keep === entry.keep && known?.until === entry.until && known?.asOf === entry.asOf) return
+    if (JSON.stringify(known) === JSON.stringify(entry)) return
+    this.revision++
     if (this.#set(STORED_PREFIX + item, entry)) this.#own.set(item, entry)
     const absent = this.#absent.get(item)
     if (absent !== undefined && this.#covers(entry, absent)) this.#forget(item)
@@ -74,18 +85,54 @@ export class StoredCopies {
     return newest
   }
 
+  /** The record of an absent holder whose copy of a map has more than this progress. */
+  aheadOf(item: string, progress: () => number): CopyHolder | undefined {
+    const absent = this.#absent.get(item)
+    if (absent?.progress === undefined || absent.until <= this.#clock.now()) return undefined
+    return absent.progress > progress() ? absent : undefined
+  }
+
+  /** Whether another member keeps a stored copy of the map up to date. */
+  isKeptElsewhere(item: string): boolean {
+    return Iterator.from(this.#membership.members()).some((member) => entryOf(member, item)?.progress !== undefined)
+  }
+
+  /** The absent holders, and the live ones of the items that this node does not store. */
+  records(): HolderRecord[] {
+    const records = new Map(this.#absent)
+    for (const [item, holder] of Iterator.from(this.#membership.members()).flatMap((member) => this.#heldBy(member))) {
+      const isNeeded = this.#isNewer(holder, records.get(item)) && !this.#own.has(item)
+      if (isNeeded && (records.size < MAX_ABSENT || records.has(item))) records.set(item, holder)
+    }
+    return [...records]
+  }
+
+  /** Adopts the records of an earlier process. Call it before membership starts. */
+  restore(records: readonly HolderRecord[]): void {
+    for (const [item, holder] of records) if (this.#remember(item, holder)) this.#announce(item)
+  }
+
+  *#heldBy(member: Member): Generator<HolderRecord> {
+    for (const key of member.entries.keys()) {
+      if (!key.startsWith(STORED_PREFIX)) continue
+      const item = key.slice(STORED_PREFIX.length)
+      const holder = this.#asHolder(member, item)
+      if (holder !== undefined) yield [item, holder]
+    }
+  }
+
   #asHolder(member: Member, item: string): CopyHolder | undefined {
     const entry = entryOf(member, item)
     if (entry === undefined) return undefined
     const { peer, name } = member.record
     const now = Math.floor(this.#clock.now())
     const until = Math.min(now + (entry.keep ?? MAX_ABSENCE_MS), entry.until ?? Number.POSITIVE_INFINITY)
-    return until > now ? { peer, name, until, asOf: entry.asOf ?? now } : undefined
+    return until > now ? { peer, name, until, asOf: entry.asOf ?? now, progress: entry.progress } : undefined
   }
 
   /** Whether a live node's copy still matters, and has every change that the absent node has. */
   #covers(entry: StoredEntry | undefined, absent: CopyHolder): boolean {
-    if (entry === undefined) return false
+    if (entry === undefined || (entry.progress === undefined && absent.progress !== undefined)) return false
     const { until = Number.POSITIVE_INFINITY, asOf = Number.POSITIVE_INFINITY } = entry
     return until > this.#clock.now() && asOf >= absent.asOf
   }
@@ -99,23 +146,17 @@ export class StoredCopies {
         if (this.#remember(item, readAbsentEntry(value)) && this.#isAnnouncer()) this.#announce(item)
       }
     } else if (event.kind === 'member-down' || event.kind === 'member-up') {
-      if (event.kind === 'member-down' && event.reason !== 'evicted') this.#onDeparture(event.member)
+      if (event.kind === 'member-down' && event.reason !== 'evicted')
+        for (const [item, holder] of this.#heldBy(event.member)) this.#remember(item, holder)
       this.#review()
     }
   }
 
   #onStored(member: Member, item: string): void {
+    this.revision++
     const absent = this.#absent.get(item)
     if (absent === undefined) return
     if (absent.peer === member.record.peer || this.#covers(entryOf(member, item), absent)) this.#forget(item)
-  }
-
-  #onDeparture(member: Member): void {
-    for (const key of member.entries.keys()) {
-      if (!key.startsWith(STORED_PREFIX)) continue
-      const item = key.slice(STORED_PREFIX.length)
-      this.#remember(item, this.#asHolder(member, item))
-    }
   }
 
   /** Returns true if the record is news. */
@@ -124,13 +165,18 @@ export class StoredCopies {
     const now = this.#clock.now()
     // The margin allows for skew, and keeps a wrong clock from making a record permanent.
     if (holder.until <= now || holder.until > now + 2 * MAX_ABSENCE_MS) return false
-    const known = this.#absent.get(item)
-    if ((known !== undefined && known.asOf >= holder.asOf) || this.#covers(this.#own.get(item), holder)) return false
+    if (!this.#isNewer(holder, this.#absent.get(item)) || this.#covers(this.#own.get(item), holder)) return false
     const members = Iterator.from(this.#membership.members())
     if (members.some((member) => this.#covers(entryOf(member, item), holder))) return false
     this.#absent.set(item, holder)
+    this.revision++
     if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!)
     return true
+  }
+
+  #isNewer({ progress = 0, asOf }: CopyHolder, known: CopyHolder | undefined): boolean {
+    if (known === undefined || known.until <= this.#clock.now()) return true
+    return (progress - (known.progress ?? 0) || asOf - known.asOf) > 0
   }
 
   #review(): void {
@@ -153,8 +199,9 @@ export class StoredCopies {
     const holder = this.#absent.get(item)!
     const announced = this.#announced.get(item)
     // Members note one departure at slightly different times, which is not worth another update.
-    if (announced?.peer === holder.peer && holder.asOf - announced.asOf < 60_000) return
-    if (this.#set(ABSENT_PREFIX + item, holder)) this.#announced.set(item, holder)
+    const isSameCopy = announced?.peer === holder.peer && announced.progress === holder.progress
+    if (isSameCopy && holder.asOf - announced.asOf < 60_000) return
+    if (this.#set(ABSENT_PREFIX + item, COPY_HOLDER.encode(holder))) this.#announced.set(item, holder)
   }
 
   #forget(item: string): void {
@@ -184,6 +231,6 @@ export function holderAway(subject: string, { peer, name, until }: CopyHolder): 
   const text =
     `Timed out waiting for ${subject}. Node "${name}" (${peer}) has its newest stored copy, and no running node serves it. ` +
     'Start that node with its dataDir and its program, and try again. ' +
-    `If its data is gone for good, use another name for the ${subject}, or wait until ${date}, when it starts afresh.`
+    `If its data is gone for good, use another name for the ${subject}, or wait until ${date}, when the mesh gives up on that copy.`
   return new MeshError('ERR_TIMEOUT', text, { details: { peers: [peer], until } })
 }

@@ -8,6 +8,7 @@ import { latestRestore } from '../consensus/replica/store/restore-marker.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { randomIds } from '../gateways/random-ids.ts'
 import { Departures } from '../membership/departures.ts'
+import { HolderStore } from '../membership/holder-store.ts'
 import { Rejoiner } from '../membership/rejoiner.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
 import type { AbandonedWork } from './abandoned.ts'
@@ -73,11 +74,12 @@ export class Lifecycle {
   }
 
   async #startRejoiner(): Promise<void> {
-    const { config, platform, persistence, host, membership, clock, store, emit } = this.#services
+    const { config, platform, persistence, host, membership, clock, store, copies, emit } = this.#services
     const { rejoining } = platform.network
     const restore = await latestRestore(persistence.marks).catch(() => 'unreadable')
     if (rejoining === undefined || this.#closing) return
-    this.#rejoiner = new Rejoiner({ host, rejoining, membership, clock, rng: platform.rng, store, emit })
+    const holders = new HolderStore(copies, store, clock)
+    this.#rejoiner = new Rejoiner({ host, rejoining, membership, clock, rng: platform.rng, store, holders, emit })
     await this.#rejoiner.start(config, restore)
   }
 

@@ -114,6 +114,7 @@ export class Services {
   readonly cycles: CycleMonitor
   readonly localState: LocalStateMonitor
   readonly pubsub: PubSub
+  readonly copies: StoredCopies
   readonly gossip: GossipDriver
   readonly keys: KeysDriver
   readonly sealing: SealingService
@@ -277,7 +278,7 @@ export class Services {
     this.sealing = sealed.sealing
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers
-    const copies = new StoredCopies(membership, clock)
+    const copies = (this.copies = new StoredCopies(membership, clock))
     this.gossip = createGossip(config, { ...networkTier, copies, neighbours: () => this.overlay.neighbours })
     this.rates = new RateLimitDriver({ ...networkTier, copies })
     this.discovery = new Discovery(routingTier)

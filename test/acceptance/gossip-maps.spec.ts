@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { freePort } from '../kit/free-port.ts'
 
 describe('gossip maps of short programs', () => {
   it('deliver writes and deletions without ready or flush', async () => {
@@ -45,6 +47,34 @@ describe('gossip maps of short programs', () => {
     await using second = await createNode(options)
     second.rateLimits.create('daily', quota)
     assert.deepEqual([await model, (await script.rateLimits.acquire('daily')).granted], ['large', false])
+  })
+
+  it('wait for the newest copy after a cold start', async () => {
+    await using seedData = await temporaryFolder()
+    await using officeData = await temporaryFolder()
+    await using laptopData = await temporaryFolder()
+    const seedOptions = { dataDir: seedData.path, listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`] }
+    const firstSeed = await createNode(seedOptions)
+    const start = ({ path }) => createNode({ dataDir: path, bootstrap: seedOptions.listen })
+    const [office, laptop] = [await start(officeData), await start(laptopData)]
+    const flags = laptop.gossip.map('flags')
+    await office.gossip.map('flags').ready
+    flags.set('model', 'large')
+    await flags.flush()
+    await office.stop()
+    flags.delete('model')
+    await laptop.stop()
+    await firstSeed.stop()
+
+    await using _seed = await createNode(seedOptions)
+    await using older = await start(officeData)
+    const stored = older.gossip.map('flags')
+    const hasModel = stored.ready.then(() => stored.has('model'))
+    await older.ready()
+    // Without the record of the laptop, the map would be ready by then.
+    await sleep(1_000)
+    await using _newer = await start(laptopData)
+    assert.equal(await hasModel, false)
   })
 
   it('read what a restarted node has stored by default', async () => {

@@ -72,6 +72,72 @@ describe('a stored map whose only holder is away', () => {
     assert.equal((await mesh.run(ready(mesh, 2), { limit: 3_000 })).get('model'), 'large')
   })
 
+  for (const how of ['stopped', 'crashed', 'asleep']) {
+    for (const change of ['write', 'deletion', 'nothing']) {
+      const outcome =
+        change === 'nothing' ? 'is ready from an equal copy' : `is not ready from a copy without a ${change}`
+      it(`${outcome} while the last holder is ${how}`, async () => {
+        await using mesh = await storingMesh()
+        const newer = await ready(mesh, 1)
+        newer.set('region', 'eu')
+        await mesh.advance(2_000)
+        await ready(mesh, 2)
+        await mesh.nodes[2]!.stop()
+        await mesh.advance(2_000)
+        if (change === 'write') newer.set('model', 'small')
+        if (change === 'deletion') newer.delete('model')
+        const expected = newer.get('model')
+        await mesh.advance(2_000)
+        if (how === 'stopped') await mesh.nodes[1]!.stop()
+        else if (how === 'crashed') mesh.crash(1)
+        else mesh.pause(1)
+        await mesh.advance(90_000)
+        await mesh.restart(2)
+        if (change !== 'nothing') {
+          // Writes before `ready` must not pass for the changes that the copy lacks.
+          for (const key of 'abc') mesh.nodes[2]!.gossip.map('flags').set(key, 1)
+          await assert.rejects(ready(mesh, 2), AWAY)
+          if (how === 'asleep') mesh.resume(1)
+          else await mesh.restart(1)
+        }
+        assert.equal((await ready(mesh, 2)).get('model'), expected)
+      })
+    }
+  }
+
+  it('is not ready from the older copy of a running node', async () => {
+    await using mesh = await storingMesh()
+    const [newer] = [await ready(mesh, 1), await ready(mesh, 2)]
+    await mesh.nodes[2]!.stop()
+    newer.delete('model')
+    await mesh.nodes[1]!.stop()
+    // The rumour of the deletion expires.
+    await mesh.advance(15_000)
+    await mesh.restart(2)
+    await assert.rejects(ready(mesh, 0, IN_MEMORY), AWAY)
+    await mesh.restart(1)
+    assert.equal((await ready(mesh, 0, IN_MEMORY)).has('model'), false)
+  })
+
+  for (const order of ['holder first', 'seed first', 'power cut']) {
+    it(`is remembered by a seed that restarts alone: ${order}`, async () => {
+      await using mesh = await storingMesh(2)
+      const restartAlone = async (): Promise<void> => {
+        if (order !== 'power cut')
+          for (const i of order === 'holder first' ? [1, 0] : [0, 1]) await mesh.nodes[i]!.stop()
+        for (const i of [0, 1]) mesh.crash(i)
+        await mesh.restart(0)
+      }
+      await restartAlone()
+      await assert.rejects(ready(mesh, 0), AWAY)
+      await mesh.restart(1)
+      assert.equal((await ready(mesh, 0)).get('model'), 'large')
+      await mesh.advance(10_000)
+      await restartAlone()
+      assert.equal((await ready(mesh, 0)).get('model'), 'large')
+    })
+  }
+
   it('fails the flush and the stop of writes that the holder would never get', async () => {
     await using mesh = await storingMesh(2)
     const map = await ready(mesh, 0, IN_MEMORY)

@@ -57,6 +57,19 @@ describe('a stored rate limit', () => {
     })
   }
 
+  it('grants nothing on a seed that starts before its only holder', async () => {
+    await using mesh = await usedMesh()
+    await mesh.advance(1_500)
+    for (const i of [0, 1, 2]) {
+      await mesh.nodes[i]!.stop()
+      mesh.crash(i)
+    }
+    const seed = await mesh.restart(0)
+    await assert.rejects(join(seed), AWAY)
+    await join(await mesh.restart(1))
+    assert.equal(await take(seed), 18)
+  })
+
   /** Node 2 has stopped with a copy that lacks the last 10 of the 22 tokens that node 1 has granted. */
   async function outdatedMesh(how: string): Promise<Mesh> {
     const mesh = await usedMesh()

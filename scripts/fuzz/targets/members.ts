@@ -14,6 +14,7 @@ import * as rates from '../../../protocols/rate-limits/codec.ts'
 import { Kind as RATES } from '../../../protocols/rate-limits/constants.ts'
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import { decodeNotice, encodeNotice } from '../../../protocols/relay-notice/codec.ts'
+import { holderRecords } from '../../../src/membership/holder-store.ts'
 import { decodePeerRecord, encodePeerRecord } from '../../../src/membership/stored-peers.ts'
 import { BUCKETS_RECORD } from '../../../src/rate-limits/stored-buckets.ts'
 import { frame, framed, type Target, target } from './target.ts'
@@ -109,6 +110,12 @@ export const members: readonly Target[] = [
         peers: [{ peer, tag: 'b', addresses: [`/p2p/${peer}`], since: 1, seenAt: 2 }]
       }
     ]
+  }),
+  target({
+    name: 'remembered holders',
+    read: holderRecords.decode,
+    write: holderRecords.encode,
+    values: [{ format: 1, holders: [['item', { peer, name: 'office', until: 7, asOf: 5, progress: 3 }]] }]
   }),
   target({
     name: 'overlay',

@@ -66,8 +66,8 @@ export const structures: readonly Target[] = [
     reserved: 0.25,
     informed: true
   }),
-  structure('overlay stored copy', readStoredEntry, { keep: 1_000, until: 7, asOf: 5 }),
-  structure('overlay absent holder', readAbsentEntry, { peer: 'peer', name: 'office', until: 7, asOf: 5 }),
+  structure('overlay stored copy', readStoredEntry, { keep: 1_000, until: 7, asOf: 5, progress: 3 }),
+  structure('overlay absent holder', readAbsentEntry, { peer: 'peer', name: 'office', until: 7, asOf: 5, progress: 3 }),
   structure('publish-subscribe interest', readInterest, {
     pattern: 'news.*',
     delivery: 'at-least-once',

@@ -89,6 +89,16 @@ export class CausalContext {
     return this.#rows.get(writer)?.seen.bounds
   }
 
+  /** The number of seen writes, without those below the floor. It takes a pass over all rows. */
+  countSeen(): number {
+    let count = 0
+    for (const { seen } of this.#rows.values()) {
+      const { bounds } = seen
+      for (let i = 0; i < bounds.length; i += 2) count += bounds[i + 1]! - bounds[i]! + 1
+    }
+    return count
+  }
+
   writers(): Iterable<string> {
     return this.#rows.keys()
   }

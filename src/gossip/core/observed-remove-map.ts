@@ -114,6 +114,14 @@ export class ObservedRemoveMap {
     if (isChanged) this.#changed(key, this.get(key), before)
   }
 
+  /**
+   * The number of seen writes plus the number of removed ones. A replica with more progress than another has a write or
+   * a deletion that the other lacks, unless the other has raised its floor.
+   */
+  progress(): number {
+    return Math.max(0, Math.min(2 * this.context.countSeen() - this.#liveWrites, Number.MAX_SAFE_INTEGER))
+  }
+
   /** A fingerprint that is equal on replicas with the same live writes and the same causal context. */
   get sum(): number {
     return this.#sums.reduce(withMember, this.context.sum)
