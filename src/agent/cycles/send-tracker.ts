@@ -154,6 +154,7 @@ export class SendTracker implements JobWaits {
     outcome.then(resolve, reject)
     send.resolveEarly = () => {
       send.resolveEarly = send.since = undefined
+      send.draft!.isResolvedEarly = true
       const receipt = new StoredReceipt(send.draft!, 0, '', this.#receipts, outcome, 'sent')
       receipt.onSettledRead = (end) => this.#trackEnd(send, end)
       resolve(receipt)

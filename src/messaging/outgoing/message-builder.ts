@@ -60,6 +60,8 @@ export class Draft implements Outgoing {
   data: Uint8Array = EMPTY
   /** Bytes of the data before it was compressed. */
   size = 0
+  /** Set once `send()` has resolved before the message's outcome, so that a failure would reach no caller. */
+  declare isResolvedEarly?: true
   #copy: Uint8Array | undefined
 
   constructor(attributes: AttributeSet) {

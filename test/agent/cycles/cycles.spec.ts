@@ -308,3 +308,17 @@ for (const [where, nodes] of [
     })
   })
 }
+
+describe('a send that a cycle has resolved early', () => {
+  for (const options of [{}, { key: 'k' }]) {
+    it(`fails the stop if it has become a dead letter in memory: ${JSON.stringify(options)}`, () =>
+      withMesh({ nodes: 1 }, async (mesh) => {
+        const node = mesh.nodes[0]!
+        const agent = await node.agent('a')
+        agent.receive(({ data }, ctx) => (data === 0 ? agent.send('a', 1, options) : ctx.term()))
+        await mesh.run(agent.send('a', 0))
+        await mesh.advance(1_000)
+        await assert.rejects(mesh.run(node.stop()), { code: 'ERR_ABANDONED', details: { deadLetters: 1 } })
+      }))
+  }
+})

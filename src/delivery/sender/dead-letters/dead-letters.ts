@@ -190,14 +190,14 @@ export class DeadLetterQueue implements DeadLetters {
     const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
     const peer = claim === undefined ? '' : lost.numbering!.peer
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
-    const pinned = lost.template.durable || lost.pinsLetter === true
+    const pinned = lost.template.durable || lost.pinsLetter === true || draft.isResolvedEarly === true
     const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText, pinned }
     // A stored message stays where it is: copying an expired backlog would double it on disk.
     const key = body?.key ?? record
     if (this.#components.store().version(key) !== 0) head.body = [key, draft.extra?.sequence ?? 0]
     // The new letter becomes the only owner of the body.
     if (body !== undefined) others.push({ key: record, value: undefined }, ...replaces)
-    await this.#add(head, draft, claim, others, lost.isUnreported)
+    await this.#add(head, draft, claim, others, lost.isUnreported || draft.isResolvedEarly)
   }
 
   /** Stores the failed item of a stage with `onError: 'dead-letter'`. Resolves with the reason if it cannot. */
