@@ -32,3 +32,10 @@ export function circuitOpenError(name: string): MeshError {
     { details: { agent: name } }
   )
 }
+
+export function partialViewError(name: string): MeshError {
+  const message =
+    `Cannot reach every instance of agent "${name}", because the mesh has outgrown this node's membership view. ` +
+    'Raise `limits.members`, name a `peer`, or publish to a topic.'
+  return new MeshError('ERR_LIMIT', message, { details: { agent: name } })
+}

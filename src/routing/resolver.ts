@@ -12,7 +12,7 @@ import type { AbsentHosts } from './absent-hosts.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
 import type { Route, Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
-import { circuitOpenError, noAgentError, noHostError } from './errors.ts'
+import { circuitOpenError, noAgentError, noHostError, partialViewError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
 import type { PlacedHosts } from './placed-hosts.ts'
 import type { Claims } from './route-sync.ts'
@@ -239,16 +239,18 @@ export class Resolver {
   }
 
   /**
-   * Waits until `recipients` is the whole list, and is not empty. Returns undefined if that holds already. Rejects with
-   * `ERR_NOT_JOINED`, or as `resolve` does.
+   * Waits until `recipients` is the whole list, and is not empty. Returns undefined if that holds already. Fails with
+   * `ERR_NOT_JOINED`, with `ERR_LIMIT` if the view may lack instances, or as `resolve` does.
    */
   whenListed(
     { name, peer }: { name: string; peer?: string | undefined },
     bounds: WaitBounds
   ): Promise<void> | undefined {
     const { membership, host } = this.#components
-    const found = (): Promise<void> | undefined =>
-      this.recipients(name).length === 0 ? this.resolve(name, undefined, bounds) : undefined
+    const found = (): Promise<void> | undefined => {
+      if (peer === undefined && membership.crowded && !this.placed.has(name)) throw partialViewError(name)
+      return this.recipients(name).length === 0 ? this.resolve(name, undefined, bounds) : undefined
+    }
     const joining = peer === host.peer ? undefined : membership.whenJoined(bounds)
     return joining === undefined ? found() : joining.then(found)
   }

@@ -24,7 +24,7 @@ describe("send with to: 'all'", () => {
     })
   })
 
-  it('reaches one instance on each node known only through the directory [slow]', async () => {
+  it('is refused, like gather(), if the view may lack instances, unless it names a node [slow]', async () => {
     const limits = { members: 2, fullMesh: 2 }
     await withMesh({ nodes: Array.from({ length: 6 }, () => ({ limits })) }, async (mesh) => {
       const handled: unknown[] = []
@@ -34,13 +34,18 @@ describe("send with to: 'all'", () => {
       const blind = mesh.nodes.find((node) => node !== mesh.nodes[5] && node.agents('worker').length === 0)
       assert.ok(blind !== undefined, 'every view has the worker')
       const sender = await mesh.run(blind.agent('sender'))
-      const receipts = await mesh.run(sender.send('worker', 'hello', ACKNOWLEDGED))
+      const refusal = { code: 'ERR_LIMIT', message: /every instance of agent "worker".*limits\.members/ }
+      await assert.rejects(mesh.run(sender.send('worker', 'refused', ACKNOWLEDGED)), refusal)
+      await assert.rejects(mesh.run(Array.fromAsync(sender.gather('worker', 'refused'))), refusal)
+      const target = { name: 'worker', peer: String(mesh.nodes[5]!.peerId) }
+      const receipts = await mesh.run(sender.send(target, 'hello', ACKNOWLEDGED))
       assert.deepEqual(
         receipts.map(({ status, peer }) => [status, peer]),
         [['delivered', String(mesh.nodes[5]!.peerId)]]
       )
       assert.deepEqual(handled, ['hello'])
-      await assert.rejects(mesh.run(sender.send('nobody', 0, ACKNOWLEDGED)), { code: 'ERR_NO_RESPONDERS' })
+      const nobody = { ...target, name: 'nobody' }
+      await assert.rejects(mesh.run(sender.send(nobody, 0, ACKNOWLEDGED)), { code: 'ERR_NO_RESPONDERS' })
     })
   })
 
