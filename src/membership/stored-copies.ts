@@ -97,11 +97,11 @@ export class StoredCopies {
     return Iterator.from(this.#membership.members()).some((member) => entryOf(member, item)?.progress !== undefined)
   }
 
-  /** The absent holders, and the live ones of the items that this node does not store. */
+  /** The records that this node would have if all members left now. */
   records(): HolderRecord[] {
     const records = new Map(this.#absent)
     for (const [item, holder] of Iterator.from(this.#membership.members()).flatMap((member) => this.#heldBy(member))) {
-      const isNeeded = this.#isNewer(holder, records.get(item)) && !this.#own.has(item)
+      const isNeeded = this.#isNewer(holder, records.get(item)) && !this.#covers(this.#own.get(item), holder)
       if (isNeeded && (records.size < MAX_ABSENT || records.has(item))) records.set(item, holder)
     }
     return [...records]

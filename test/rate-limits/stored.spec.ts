@@ -70,6 +70,21 @@ describe('a stored rate limit', () => {
     assert.equal(await take(seed), 18)
   })
 
+  it('grants nothing on a seed that restarts while a node that ran on is away', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    for (const node of mesh.nodes) await join(node)
+    await take(mesh.nodes[0]!, 1)
+    await mesh.advance(1_500)
+    await mesh.nodes[0]!.stop()
+    assert.equal(await take(mesh.nodes[1]!, 20), 20)
+    await mesh.advance(1_500)
+    for (const i of [0, 1]) mesh.crash(i)
+    const seed = await mesh.restart(0)
+    await assert.rejects(join(seed), AWAY)
+    await join(await mesh.restart(1))
+    assert.equal(await take(seed), 9)
+  })
+
   /** Node 2 has stopped with a copy that lacks the last 10 of the 22 tokens that node 1 has granted. */
   async function outdatedMesh(how: string): Promise<Mesh> {
     const mesh = await usedMesh()
