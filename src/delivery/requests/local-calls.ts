@@ -1,5 +1,6 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
+import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
 import type { Requester } from '../../messaging/calls/client-call.ts'
 import { LocalCall } from '../../messaging/calls/local-call.ts'
@@ -36,14 +37,14 @@ export class LocalCalls {
   /** `serve` belongs to `peer`. A single reply goes to `asker`, and a stream to the call's `reader`. */
   send(peer: string, serve: Serve, question: OutgoingRequest, asker: Requester): LocalCall {
     const { template, data, body, options, deadline, stream } = question
-    const { messageBuilder, bus, self, sent } = this.#components
+    const { messageBuilder, bus, self, sent, clock } = this.#components
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, options.overrides)
     const message = messageBuilder.local(draft, data)
     if (!options.internal) sent.asked(draft, peer, undefined)
     const due = deadline ?? Number.POSITIVE_INFINITY
     const call = new LocalCall(message, self, stream, due, messageBuilder, bus, asker, this.#settled)
-    if (body !== undefined) message.carry(partsFor(call, body, messageBuilder))
+    if (body !== undefined) message.carry(partsFor(call, body, messageBuilder, clock))
     call.streamed = body !== undefined
     if (options.timeout === undefined) call.timeout = question.timeout
     if (peer === self) call.started = false
@@ -64,8 +65,21 @@ export class LocalCalls {
 /**
  * The body as the handler reads it. As over a link, the loop throws if the call ends before the body does. If the source
  * throws, the caller gets that error and the handler only `ERR_ABORTED`.
+ *
+ * A default timeout starts again when the handler starts and with each part, as in `ServedRemoteCall`. Nothing reads
+ * ahead here, so a part counts when the handler takes it.
  */
-function partsFor(call: LocalCall, body: RequestBody, messageBuilder: MessageBuilder): AsyncIterable<unknown> {
+function partsFor(
+  call: LocalCall,
+  body: RequestBody,
+  messageBuilder: MessageBuilder,
+  clock: Clock
+): AsyncIterable<unknown> {
+  const start = call.start.bind(call)
+  call.start = () => {
+    start()
+    call.renewTimeout(clock.monotonic())
+  }
   let interrupt: ((reason: unknown) => void) | undefined
   call.onFinished = () => {
     interrupt?.(call.reason)
@@ -81,6 +95,7 @@ function partsFor(call: LocalCall, body: RequestBody, messageBuilder: MessageBui
       while (!call.finished) {
         const { done, value } = await next()
         if (done === true) return
+        call.renewTimeout(clock.monotonic())
         yield body.isUnshared ? value : messageBuilder.copy(value)
       }
     } catch (error) {
