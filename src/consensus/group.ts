@@ -13,7 +13,7 @@ import type { ProposalReply } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import { Candidacy, type Candidate } from './election.ts'
 import type { KnownMembers } from './known-members.ts'
-import { acquire, type LockLease, toLockTimeout, tryAcquire } from './lock-lease.ts'
+import { acquire, type LockLease, QUORUM_REMEDY, toLockTimeout, tryAcquire } from './lock-lease.ts'
 import { changeMembers, type MemberChange, type MemberChangeResult } from './member-change.ts'
 import {
   attemptOf,
@@ -90,6 +90,8 @@ export abstract class Group implements ConsensusGroup {
     const stopping = new AbortController()
     const signal = wait.signal === undefined ? stopping.signal : AbortSignal.any([wait.signal, stopping.signal])
     const { timeout } = wait
+    // The deadline usually interrupts a call to the group, so only an earlier answer shows that the lock is held.
+    let queuedUntil = Number.NEGATIVE_INFINITY
     const acquiring = {
       client,
       clock,
@@ -98,7 +100,10 @@ export abstract class Group implements ConsensusGroup {
       ttl,
       signal,
       timeout,
-      onLeave: this.#onLeave
+      onLeave: this.#onLeave,
+      onQueued: () => {
+        queuedUntil = clock.monotonic() + ttl
+      }
     }
     const acquired = queues ? acquire(acquiring) : tryAcquire(acquiring)
     const pending: Held = {
@@ -114,7 +119,7 @@ export abstract class Group implements ConsensusGroup {
     } catch (error) {
       this.#checkRunning()
       // A caller that only tries the lock must not take a missing quorum for another holder.
-      throw queues ? toLockTimeout(error, name) : error
+      throw queues ? toLockTimeout(error, name, clock.monotonic() < queuedUntil) : error
     } finally {
       this.#held.delete(pending)
     }
@@ -202,7 +207,11 @@ export abstract class Group implements ConsensusGroup {
     this.#held.add(held)
     try {
       const late = (): MeshError =>
-        new MeshError('ERR_NO_QUORUM', 'Timed out waiting for the election to have a leader.', { details: { name } })
+        new MeshError(
+          'ERR_NO_QUORUM',
+          `Election "${name}" found no leader within ${wait.timeout} ms. ${QUORUM_REMEDY}`,
+          { details: { name } }
+        )
       await withDeadline(candidacy.known, clock, wait, late)
     } catch (error) {
       void candidacy.resign().catch(() => {})

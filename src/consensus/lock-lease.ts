@@ -126,6 +126,8 @@ interface AcquireRequest extends Pick<Held, 'isFenced'> {
   readonly timeout: number
   /** Receives the withdrawal from the queue, for which a failed call does not wait. It never rejects. */
   onLeave?(left: Promise<unknown>): void
+  /** Called each time that the group answers without granting the lock. */
+  onQueued?(): void
 }
 
 /** Timeout for withdrawing from the queue. If that fails, the entry expires. */
@@ -143,6 +145,7 @@ export async function acquire(acquiring: AcquireRequest): Promise<LockLease> {
     for (;;) {
       const lease = await request(acquiring, left())
       if (lease !== undefined) return lease
+      acquiring.onQueued?.()
       // The response may have arrived just after the deadline.
       if (left() === 0) throw new MeshError('ERR_NO_QUORUM', `${name} was not granted in time`, { details: { name } })
       await client.granted(name, waiter, { signal, timeout: Math.min(left(), ttl / 3) })
@@ -183,12 +186,17 @@ function leave({ client, name, waiter, onLeave }: AcquireRequest): Promise<unkno
   return left
 }
 
-/** Converts `ERR_NO_QUORUM` to `ERR_LOCK_TIMEOUT`. */
-export function toLockTimeout(error: unknown, name: string): unknown {
+export const QUORUM_REMEDY =
+  'The group may have no quorum: check its voters with `phoenix consensus`. If they are only slow, pass a longer `timeout`.'
+
+/** Converts `ERR_NO_QUORUM` to `ERR_LOCK_TIMEOUT`. `isQueued` says that the caller was waiting behind another holder. */
+export function toLockTimeout(error: unknown, name: string, isQueued = false): unknown {
   if (!(error instanceof MeshError) || error.code !== 'ERR_NO_QUORUM') return error
-  return new MeshError(
-    'ERR_LOCK_TIMEOUT',
-    `Lock "${name}" timed out. Another holder has it, or the group has no quorum. Try again or pass a longer \`timeout\`, and check the voters with \`phoenix consensus\`.`,
-    { cause: error, details: { name } }
-  )
+  const why = isQueued
+    ? 'it has another holder. Try again, or pass a longer `timeout`.'
+    : `the group did not answer. ${QUORUM_REMEDY}`
+  return new MeshError('ERR_LOCK_TIMEOUT', `Lock "${name}" timed out because ${why}`, {
+    cause: error,
+    details: { name }
+  })
 }

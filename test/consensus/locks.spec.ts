@@ -72,6 +72,23 @@ describe('consensus: locks', () => {
     assert.equal(held.lost.aborted, false)
   })
 
+  it('say whether another holder or a missing quorum caused a timeout', async () => {
+    const held = { code: 'ERR_LOCK_TIMEOUT', message: /^Lock "x" timed out because it has another holder\. Try/ }
+    const silent = { code: 'ERR_LOCK_TIMEOUT', message: /^Lock "x" timed out because the group did not .*`phoenix con/ }
+    const lock = await groups[0]!.lock('x')
+    for (const group of groups) await assert.rejects(group.lock('x'), held)
+    // The deadline passes while the waiter renews its place in the queue.
+    for (let timeout = 1_000; timeout < 1_040; timeout += 4)
+      await assert.rejects(groups[4]!.lock('x', { ttl: 3_000, timeout }), held)
+    const waiting = assert.rejects(groups[3]!.lock('x', { timeout: 30_000 }), silent)
+    await mesh.advance(1_000)
+    mesh.partition([0, 3, 4], [1], [2])
+    await assert.rejects(lock.release({ timeout: 1_000 }), silent)
+    for (const i of [0, 4]) await assert.rejects(groups[i]!.lock('x'), silent)
+    await waiting
+    mesh.heal()
+  })
+
   it('are lost locally before another node acquires them', async () => {
     const leader = await leaderOf(mesh, groups)
     const cut = (leader + 1) % 3
@@ -289,7 +306,10 @@ describe('consensus: elections', () => {
     await closed.close()
     await assert.rejects(groups[0]!.elect('x', closed), wrong)
     mesh.partition([0], [1, 2])
-    await assert.rejects(groups[0]!.elect('x', agent, { timeout: 2_000 }), { code: 'ERR_NO_QUORUM' })
+    await assert.rejects(groups[0]!.elect('x', agent, { timeout: 2_000 }), {
+      code: 'ERR_NO_QUORUM',
+      message: /^Election "x" found no leader within 2000 ms\..*quorum.*`phoenix consensus`/
+    })
     mesh.heal()
     // A candidate that gave up does not lead.
     const other = await groups[1]!.elect('x', await mesh.nodes[1]!.agent('c'), { timeout: 60_000 })
