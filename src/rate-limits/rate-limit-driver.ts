@@ -143,10 +143,11 @@ export class RateLimitDriver implements LinkHandler {
     } else if (event.kind === 'member-up') this.#hasHadPeers = true
     else if (event.kind === 'member-down') {
       const { peer } = event.member.record
+      const crashed = event.reason === 'replaced' || event.member.endedInContact === true
       for (const limit of this.#limits.values()) {
         if (!limit.isShared) continue
         limit.checkJoined()
-        limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
+        limit.handle({ kind: 'gone', peer, left: event.reason === 'left', crashed })
       }
     }
   }

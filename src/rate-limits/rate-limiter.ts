@@ -142,7 +142,8 @@ export class RateLimiter {
     if (!this.definition.distributed || isStored || isKeptElsewhere) return 0
     if (Math.round(fillTimeOf(table.quota)) <= NEGLIGIBLE_REFILL_MS) return 0
     const negligible = (table.quota.refillRate * NEGLIGIBLE_REFILL_MS) / 1_000
-    return table.buckets().reduce((count, [, used]) => (used > negligible ? count + 1 : count), 0)
+    const unstored = table.buckets().filter(([key]) => table.unstored?.has(key) ?? true)
+    return unstored.reduce((count, [, used]) => (used > negligible ? count + 1 : count), 0)
   }
 
   /** Restores the stored buckets. A distributed limit then calls `share`, which passes it the other participants. */

@@ -56,6 +56,15 @@ class Hosts implements AsyncDisposable {
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
+  crash(host: string): void {
+    this.world.crash(this.label(host))
+    this.#running.delete(host)
+  }
+
+  node(host: string): Node {
+    return this.#running.get(host)!.node
+  }
+
   label(host: string): string {
     return this.#running.get(host)!.label
   }
@@ -122,6 +131,81 @@ describe('the graceful stop of a node without a disk', () => {
       await assert.rejects(hosts.stop('cloud'), abandoned(1))
     })
   }
+
+  for (const [disk, other] of [
+    ['cloud', 'office'],
+    ['office', 'cloud']
+  ] as const) {
+    /** The host with the disk has applied the debits of two keys. */
+    async function grantTwo(hosts: Hosts): Promise<void> {
+      for (const host of ['cloud', 'office']) await hosts.start(host)
+      await hosts.take(disk, 'ann', 1)
+      await hosts.take(other, 'bob', 1)
+    }
+
+    it(`resolves if the ${disk} host has stored all the buckets and sleeps`, async () => {
+      await using hosts = new Hosts(disk)
+      await grantTwo(hosts)
+      await hosts.advance(4_000)
+      hosts.world.pause(hosts.label(disk))
+      await hosts.advance(7_000)
+      await hosts.stop(other)
+      hosts.world.resume(hosts.label(disk))
+      await hosts.start(other)
+      await hosts.advance(15_000)
+      assert.deepEqual([await hosts.take(other, 'ann'), await hosts.take(other, 'bob')], [29, 29])
+    })
+
+    it(`resolves if the ${disk} host has crashed long after the last grant`, async () => {
+      await using hosts = new Hosts(disk)
+      await grantTwo(hosts)
+      await hosts.advance(60_000)
+      hosts.crash(disk)
+      await hosts.advance(7_000)
+      await hosts.stop(other)
+    })
+
+    it(`rejects if the ${disk} host has crashed before it could store the buckets`, async () => {
+      await using hosts = new Hosts(disk)
+      await grantTwo(hosts)
+      hosts.crash(disk)
+      await hosts.advance(7_000)
+      await assert.rejects(hosts.stop(other), abandoned(2))
+    })
+
+    it(`rejects if the ${disk} host has removed the limit`, async () => {
+      await using hosts = new Hosts(disk)
+      await grantTwo(hosts)
+      hosts.node(disk).rateLimits.remove(ID)
+      await hosts.advance(1_000)
+      await assert.rejects(hosts.stop(other), abandoned(2))
+    })
+  }
+
+  for (const asleep of [0, 20_000]) {
+    it(`counts only the keys that were used after the host with the disk had slept for ${asleep} ms`, async () => {
+      await using hosts = new Hosts('laptop')
+      for (const host of ['cloud', 'laptop']) await hosts.start(host)
+      for (const key of ['ann', 'bob', 'eve']) await hosts.take('cloud', key, 1)
+      await hosts.advance(4_000)
+      hosts.world.pause(hosts.label('laptop'))
+      await hosts.advance(asleep)
+      for (const key of ['bob', 'joe']) await hosts.take('cloud', key, 1)
+      await assert.rejects(hosts.stop('cloud'), abandoned(2))
+    })
+  }
+
+  it('rejects if a third host has granted tokens that the sleeping host with the disk lacks', async () => {
+    await using hosts = new Hosts('laptop')
+    const quota = { ...DAILY, capacity: 3_600, refillRate: 1 }
+    for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host, quota)
+    hosts.world.pause(hosts.label('laptop'))
+    // The owner goes on without the laptop before the office declares it dead.
+    assert.ok((await hosts.run(hosts.node('cloud').rateLimits.acquire(ID, 600))).granted)
+    await hosts.advance(20_000)
+    await hosts.stop('cloud')
+    await assert.rejects(hosts.stop('office'), abandoned(1))
+  })
 
   it('rejects in a script that is the only participant, unless its buckets are local or soon full', async () => {
     await using hosts = new Hosts()
@@ -193,6 +277,21 @@ describe('a laptop that sleeps through a deployment', () => {
       })
     }
   }
+
+  it('grants nothing twice, although the new hosts do not withhold its share', async () => {
+    await using hosts = new Hosts('laptop')
+    for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)
+    await sleepThrough(hosts, [], 0, async () => {
+      assert.equal(await hosts.take('cloud', 'ann', 2), 2)
+      for (const host of ['cloud', 'office']) {
+        await hosts.stop(host)
+        await hosts.start(host)
+      }
+      assert.equal(await hosts.take('cloud', 'bob'), 30)
+    })
+    // Ann's two tokens have cost three, at two of three shares.
+    assert.deepEqual([await hosts.take('laptop', 'ann'), await hosts.take('laptop', 'bob')], [27, 0])
+  })
 
   it('leaves the share of a host that has crashed meanwhile withheld', async () => {
     await using hosts = new Hosts('laptop')

@@ -29,8 +29,8 @@ export class BucketTable {
   #isRestored = false
   /** Whether the table holds the limit's history, because this node has founded the limit or has a full copy. */
   isInformed = false
-  /** Increases whenever a bucket loses tokens. */
-  version = 0
+  /** The keys that have lost tokens since another node's disk had all the buckets. Undefined stands for all keys. */
+  unstored: Set<string> | undefined
   /** If the driver sets it, it collects the keys whose buckets have lost tokens. */
   changed: Set<string> | undefined
 
@@ -112,7 +112,7 @@ export class BucketTable {
 
   take(key: string, tokens: number, share: number): void {
     this.#set(key, this.#inflow + this.used(key) + tokens / share)
-    this.version++
+    this.unstored?.add(key)
   }
 
   /** Adds what another table knows, with at most `most` used tokens per key. Returns true if that changed a bucket. */
@@ -123,7 +123,7 @@ export class BucketTable {
       const added = used - this.used(key)
       if (added <= ROUNDING) continue
       // A debit takes at least one token. A small difference is only the refill during the copy's transfer.
-      if (added >= 0.5) this.version++
+      if (added >= 0.5) this.unstored?.add(key)
       this.#set(key, this.#inflow + used)
       isChanged = true
     }
@@ -164,7 +164,10 @@ export class BucketTable {
       this.#sweep ??= this.#marks.entries()
       const next = this.#sweep.next()
       if (next.done) this.#sweep = undefined
-      else if (next.value[1] <= full) this.#marks.delete(next.value[0])
+      else if (next.value[1] <= full) {
+        this.#marks.delete(next.value[0])
+        this.unstored?.delete(next.value[0])
+      }
     }
   }
 }

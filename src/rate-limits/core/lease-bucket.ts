@@ -3,7 +3,7 @@ import type { Machine, Sink } from '../../base/core/machine.ts'
 import { BucketTable } from './bucket-table.ts'
 import type { LeaseBucketOptions, LeaseEffect, LeaseInput } from './lease-types.ts'
 import { LimitOwner } from './limit-owner.ts'
-import { LimitParticipants } from './limit-participants.ts'
+import { LimitParticipants, NOTICE_MS } from './limit-participants.ts'
 import { LimitSharer } from './limit-sharer.ts'
 import { LocalRequests } from './local-requests.ts'
 import { isSameQuota, sizeOf } from './quotas.ts'
@@ -26,8 +26,8 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   /** The id of the latest session. It starts from the time of creation, so that an earlier run's ids do not recur. */
   #session: number
   #reserved = 0
-  /** The version of the table when a participant last stopped with all the buckets on its disk. */
-  #storedVersion: number | undefined
+  /** When a participant with a disk last received changed buckets, in monotonic ms. */
+  #copiedAt = Number.NEGATIVE_INFINITY
   /** When the next `tick` is due, in monotonic ms. It may be early but never late. */
   wakeAt = Number.POSITIVE_INFINITY
 
@@ -57,7 +57,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   /** Whether another node has all the buckets, and either keeps running or stores them. */
   get isKeptElsewhere(): boolean {
     const { table, participants } = this.#state
-    if (!table.hasHistory || table.version === this.#storedVersion) return true
+    if (!table.hasHistory) return true
     for (const peer of participants.others()) {
       const { durable, stopping } = participants.get(peer)!
       if ((durable || !stopping) && this.#role.isCopiedTo(peer)) return true
@@ -67,7 +67,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
 
   get table(): Pick<
     BucketTable,
-    'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'isInformed' | 'changed'
+    'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'isInformed' | 'changed' | 'unstored'
   > {
     return this.#state.table
   }
@@ -81,6 +81,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     if (this.#requests.sweepAt <= now) this.#requests.sweep(now, sink)
     this.#serve(now, sink)
     this.#role.flush(now, sink)
+    if (!participants.isAlone && table.unstored?.size !== 0 && this.#isCopiedToDisk()) this.#markStored(now)
     this.wakeAt = Math.min(this.#role.wakeAt, this.#requests.sweepAt, participants.forgetAt)
   }
 
@@ -112,12 +113,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       case 'sharer':
         if (input.peer !== self) participants.up(input.peer, input)
         return true
-      case 'gone': {
-        const { durable, stopping } = participants.get(input.peer) ?? {}
-        if (durable && stopping && this.#role.isCopiedTo(input.peer)) this.#storedVersion = state.table.version
+      case 'gone':
+        this.#reviewStored(input, now)
         participants.down(input.peer, input.left, now)
         return true
-      }
       case 'message':
         this.#role.receive(input.from, input.message, now)
         // The first frame of a session can tell of departures.
@@ -125,6 +124,36 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       case 'tick':
         return false
     }
+  }
+
+  /**
+   * Whether a participant with a disk has all the buckets. A node other than the owner knows that only of the owner,
+   * which may have gone on without a silent third participant.
+   */
+  #isCopiedToDisk(): boolean {
+    const { self, table, participants } = this.#state
+    if (!table.isInformed) return false
+    for (const peer of participants.owner === self ? participants.others() : [participants.owner])
+      if (participants.get(peer)!.durable && this.#role.isCopiedTo(peer)) return true
+    return false
+  }
+
+  #markStored(now: number): void {
+    this.#state.table.unstored = new Set()
+    this.#copiedAt = now
+  }
+
+  /**
+   * The copy of a participant with a disk still counts after it has stopped or fallen silent. It does not count if the
+   * participant has removed the limit, or may have crashed before it stored the latest changes.
+   */
+  #reviewStored({ peer, left, crashed }: Extract<LeaseInput, { kind: 'gone' }>, now: number): void {
+    const { table, participants } = this.#state
+    const { durable, stopping } = participants.get(peer) ?? {}
+    if (!durable) return
+    const isInDoubt = left ? !stopping : crashed && now - this.#copiedAt < NOTICE_MS
+    if (isInDoubt) table.unstored = undefined
+    else if (stopping && this.#role.isCopiedTo(peer)) this.#markStored(now)
   }
 
   /** Follows a change of the quota, the owner or the session. */

@@ -45,8 +45,8 @@ export type LeaseInput =
   | { kind: 'leave' }
   /** Another node has joined the limit or changed its announcement. */
   | ({ kind: 'sharer'; peer: string } & Participation)
-  /** A node has left the limit or, if `left` is false, failed. */
-  | { kind: 'gone'; peer: string; left: boolean }
+  /** A node has left the limit or, if `left` is false, failed. `crashed` is true if its process is known to have ended. */
+  | { kind: 'gone'; peer: string; left: boolean; crashed?: boolean }
   | { kind: 'message'; from: string; message: RateMessage }
   | { kind: 'tick' }
 

@@ -70,7 +70,7 @@ export class LimitOwner implements Role {
   }
 
   isCopiedTo(peer: string): boolean {
-    return this.#replicas.get(peer)?.isIdle === true
+    return !this.#hasNews && this.#replicas.get(peer)?.isIdle === true
   }
 
   ask(ask: Ask): void {
@@ -144,7 +144,10 @@ export class LimitOwner implements Role {
     const replica = this.#replicas.get(peer)
     if (replica === undefined) return
     this.#replicas.delete(peer)
-    if (this.#hasNews && this.#state.table.isInformed) this.#copyTo(this.#replicas.values())
+    if (this.#hasNews && this.#state.table.isInformed) {
+      this.#copyTo(this.#replicas.values())
+      this.#hasNews = false
+    }
     this.#requests.review(peer)
     this.#held = this.#held.filter(({ to }) => to !== peer)
     if (!replica.isMerged || !replica.isSettled) return

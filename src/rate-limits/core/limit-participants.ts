@@ -6,8 +6,8 @@ import { memberHash } from '../../base/core/hash.ts'
 import type { LeaseBucketOptions, Participation } from './lease-types.ts'
 import { fillTimeOf, lowerQuota } from './quotas.ts'
 
-/** A node that is cut off notices within this time that it has lost the mesh, and stops granting. */
-const NOTICE_MS = 60_000
+/** A node notices within this time that a peer has failed, or that it has lost the mesh and must stop granting. */
+export const NOTICE_MS = 60_000
 
 interface Sharer extends Participation {
   quota: Quota
