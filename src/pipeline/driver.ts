@@ -2,7 +2,7 @@
 
 import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import { rootTrace } from '../../protocols/envelope/message/message-trace.ts'
-import { MeshError, RemoteError, toRemoteShape, wasThrown } from '../../protocols/errors.ts'
+import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
 import { DEFAULT_MAX_RETRIES } from '../base/core/retry.ts'
@@ -410,20 +410,6 @@ function outcomeOfStage(error: unknown, wasGone: boolean, wasDraining: boolean):
   return outcome === 'not-started' || outcome === 'postponed' ? 'shed' : outcome
 }
 
-/**
- * The message of a stage's error. A worker words its advice for the caller of `request()`, so that advice is replaced.
- * It stays if it concerns a request that the stage's handler has made.
- */
-function explain({ stage, error }: Loss): string {
-  const { code, message } = toRemoteShape(error)
-  if (code === 'ERR_UNSUPPORTED' && message.startsWith(`The handler for "${stage.name}" `))
-    return message.replace('Use stream() or --stream.', 'A stage must return one value, such as an array.')
-  if (code !== 'ERR_NO_HANDLER' || wasThrown(error)) return message
-  return message
-    .replace('Pass "type":', `Set the stage's "name" to`)
-    .replace(': use send().', ', but a stage needs a `handle` handler.')
-}
-
 /** The error for a failed item. It names the stage, the attempts and the unfinished items of the same caller. */
 export function lossError(
   pipeline: string,
@@ -434,7 +420,7 @@ export function lossError(
 ): MeshError {
   const { sequence, stage, error, attempts } = loss
   const notKept = letterRefusal === undefined ? '' : `\nThe item has no dead letter. ${letterRefusal}`
-  const why = explain(loss) + notKept
+  const why = toRemoteShape(error).message + notKept
   const text = `stage '${stage.name}' of pipeline '${pipeline}' failed on item ${sequence} after ${attempts} attempts: ${why}`
   const details = { pipeline, reason, stage: stage.name, sequence, attempts, unfinished }
   return new MeshError('ERR_PIPELINE', text, { cause: error, details })
