@@ -75,11 +75,7 @@ function partsFor(
   messageBuilder: MessageBuilder,
   clock: Clock
 ): AsyncIterable<unknown> {
-  const start = call.start.bind(call)
-  call.start = () => {
-    start()
-    call.renewTimeout(clock.monotonic())
-  }
+  call.onStarted = () => call.renewTimeout(clock.monotonic())
   let interrupt: ((reason: unknown) => void) | undefined
   call.onFinished = () => {
     interrupt?.(call.reason)

@@ -29,6 +29,8 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
   started: boolean | undefined
   /** Called on any completion. Set by the writer of a streamed request body. */
   onFinished: (() => void) | undefined
+  /** Called when the handler is about to start. Set by the same writer. */
+  onStarted: (() => void) | undefined
   /** Set if the caller expects a stream. */
   readonly reader: PartReader | undefined
   readonly #messageBuilder: MessageBuilder
@@ -89,6 +91,7 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
 
   start(): void {
     this.started = true
+    this.onStarted?.()
   }
 
   release(): void {}
