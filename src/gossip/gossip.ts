@@ -72,7 +72,7 @@ export class GossipDriver implements LinkHandler {
     this.#c = components
     this.#sender = new GossipSender(components)
     this.#coalescer = new Coalescer(clock)
-    this.#machine = new GossipMachine(options, () => rng.random())
+    this.#machine = new GossipMachine(options, () => rng.random(), countRumours)
     this.#listeners = new Listeners({ ...components, coalescer: this.#coalescer })
     const refused = (peer: string, reason: RefusalReason): void => this.#refused(peer, reason)
     this.#arrivals = new RumourValidator({ ...components, refused, heard: (packet) => this.#machine.heard(packet) })
@@ -89,7 +89,7 @@ export class GossipDriver implements LinkHandler {
       sender: this.#sender,
       spread: async (map, changes, ttl, fanout) => void (await this.#send(MAP_TOPIC + map, changes, ttl, fanout)),
       refused: (peer) => this.#refused(peer, 'malformed'),
-      isWholeMesh: () => this.#isWholeMesh(),
+      isWholeMesh: (isGone) => this.#isWholeMesh(isGone),
       opened: () => this.#listen()
     })
     links.register(this)
@@ -186,7 +186,7 @@ export class GossipDriver implements LinkHandler {
     this.#handle({ kind: 'hand-over', peers })
   }
 
-  /** The number of this node's unexpired rumours that are not safe with a peer. It owes none if no node stays. */
+  /** The number of unexpired rumours, its own or taken over, that are not safe with a peer. It owes none if no node stays. */
   get #abandoned(): number {
     const unconfirmed = this.#machine.unconfirmed(this.#c.clock.monotonic())
     return unconfirmed === 0 || this.#isWholeMesh((peer) => this.#machine.isStoppingHeir(peer)) ? 0 : unconfirmed
@@ -343,6 +343,17 @@ export class GossipDriver implements LinkHandler {
 
 function stopped(): MeshError {
   return new MeshError('ERR_STOPPED', 'Gossip has stopped.')
+}
+
+/** Leaves out the changes of maps, which have their own hand-over. */
+function countRumours(packet: SealedPacket): number {
+  let count = 0
+  try {
+    readRumours(packet, (topic) => void (count += Number(!topic.startsWith(MAP_TOPIC))))
+  } catch {
+    // The delivery of a malformed packet has already reported it.
+  }
+  return count
 }
 
 /** The name that access rules match: the topic, or the map's name for map changes. */

@@ -211,6 +211,32 @@ describe('rumours', () => {
     mesh.resume(2)
   })
 
+  for (const origin of [0, 1]) {
+    it(`fail the stop of their last holder while a listener sleeps, if it is ${origin === 0 ? 'their origin' : 'an heir'}`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      const [seed, other] = pair(mesh)
+      mesh.pause(2)
+      await mesh.advance(8_000)
+      await mesh.nodes[origin]!.gossip.spread('news', 'lost', { ttl: 300_000 })
+      await mesh.advance(3_000)
+      await other.stop()
+      await abandons(seed.stop(), { rumours: 1 })
+      mesh.resume(2)
+    })
+  }
+
+  it('pass from heir to heir through a deployment', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    await mesh.nodes[0]!.gossip.spread('news', 'kept', { ttl: 300_000 })
+    for (const i of [0, 1, 2]) {
+      await mesh.nodes[i]!.stop()
+      await mesh.restart(i)
+    }
+    const heard = hear(mesh.nodes[2]!)
+    await mesh.advance(3_000)
+    assert.deepEqual(heard, ['kept'])
+  })
+
   it('do not delay or fail a stop of the whole mesh', async () => {
     await using mesh = await createMesh({ nodes: 3, latency: [20, 40] })
     const heard = mesh.nodes.map(hear)

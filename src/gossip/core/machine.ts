@@ -41,12 +41,13 @@ export type GossipEffect =
  *
  * A stopping node sends its digest instead of a fingerprint, so that the peer always answers with its own. That
  * digest either confirms the packets or fetches them. The digest of a stopping peer confirms nothing, because that peer
- * may already have finished its own hand-over.
+ * may already have finished its own hand-over. Its receiver becomes responsible for handing the rumours on.
  */
 export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #options: GossipOptions
   readonly #random: Random
   readonly #rumours: RumourStore
+  readonly #rumoursIn: (packet: SealedPacket) => number
   #now = 0
   #sink: Sink<GossipEffect> = []
   /** The minimum number of peers in the next round. */
@@ -57,7 +58,9 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   /** Set once the node is stopping: the peers whose latest digest had every unexpired packet, and whether they stop too. */
   #heirs: Map<string, boolean> | undefined
 
-  constructor(options: Partial<GossipOptions>, random: Random) {
+  /** `rumoursIn` counts the rumours of a packet that matter to listeners. */
+  constructor(options: Partial<GossipOptions>, random: Random, rumoursIn: (packet: SealedPacket) => number = () => 1) {
+    this.#rumoursIn = rumoursIn
     this.#options = { ...DEFAULT_GOSSIP_OPTIONS, ...options }
     this.#random = random
     this.#rumours = new RumourStore(this.#options.maxBytes, 3 * this.#options.interval)
@@ -69,7 +72,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     switch (input.kind) {
       case 'spread':
         this.#heirs?.clear()
-        this.#take(input.packet, 0, 0, input.audience)
+        this.#take(input.packet, 0, 0, input.audience, 0)
         if (input.audience !== 'all') this.#wakeSoon()
         break
       case 'heard':
@@ -127,15 +130,15 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.oldestOf(origin, life)
   }
 
-  /** `audience` says which peers the broadcast covers. */
-  #take(packet: SealedPacket, hops: number, age: number, audience: 'all' | 'some' | 'none'): void {
+  /** `audience` says which peers the broadcast covers. `accepted` is given for this node's own packets. */
+  #take(packet: SealedPacket, hops: number, age: number, audience: 'all' | 'some' | 'none', accepted?: number): void {
     if (this.#rumours.heard(packet)) return
     const { interval } = this.#options
     const until = this.#now + packet.ttl - age
     // A relay could overstate the age, so an expired packet is not recorded as seen.
     if (until <= this.#now) return
     const restsUntil = audience === 'all' ? this.#now + interval / 2 : this.#now
-    const live = { packet, hops, until, repairAfter: restsUntil, isConfirmed: false, accepted: 0 }
+    const live = { packet, hops, until, repairAfter: restsUntil, keeper: undefined, accepted }
     const forgotten = this.#rumours.add(live, this.#now)
     if (forgotten > 0) this.#sink.push({ kind: 'forgotten', packets: forgotten })
     this.#sink.push({ kind: 'deliver', packet, hops })
@@ -146,7 +149,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   #receive(from: string, message: RumourMessage): void {
     switch (message.kind) {
       case 'compare':
-        if (message.sum === this.#rumours.sum(this.#now)) this.#rumours.confirmAll(this.#now)
+        if (message.sum === this.#rumours.sum(this.#now)) this.#rumours.confirmAll(from, this.#now)
         else this.#askBack(from)
         break
       case 'digest':
@@ -175,8 +178,11 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   }
 
   #answer(to: string, digest: Digest): void {
-    if (this.#rumours.confirm(digest, this.#now)) this.#heirs?.set(to, digest.stopping)
     const isStopping = this.#heirs !== undefined
+    if (digest.stopping && !isStopping) this.#rumours.inherit(this.#rumoursIn, this.#now)
+    // If the keeper of a packet stops, the other peers must confirm that packet again.
+    if (digest.stopping && this.#rumours.forgetKeeper(to, this.#now)) this.#heirs?.clear()
+    if (this.#rumours.confirm(to, digest, this.#now)) this.#heirs?.set(to, digest.stopping)
     for (const message of this.#rumours.lacking(digest, this.#now, this.#options.repairBytes, isStopping)) {
       this.#sink.push({ kind: 'send', to, message })
     }

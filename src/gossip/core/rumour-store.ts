@@ -13,10 +13,13 @@ export interface LiveRumour {
   readonly until: number
   /** Repairs omit the packet until this monotonic time, because the broadcast may still deliver it. */
   readonly repairAfter: number
-  /** Whether a peer is known to have had it before that peer began to stop. */
-  isConfirmed: boolean
-  /** The number of its rumours whose `spread()` has resolved on this node. */
-  accepted: number
+  /** The latest peer that is known to have it, until that peer begins to stop. */
+  keeper: string | undefined
+  /**
+   * The number of its rumours that this node must hand over. For its own packet, those are the ones whose `spread()` has
+   * resolved. For another node's packet it is undefined until a stopping peer has relied on this node.
+   */
+  accepted: number | undefined
 }
 
 /** The packets received from one incarnation of one node. */
@@ -101,31 +104,46 @@ export class RumourStore {
   /** Notes that `spread()` has resolved for one of the packet's rumours. */
   accept({ origin, life, number }: Packet): void {
     const live = this.#origins.get(keyOf(origin, life))?.live.get(number)
-    if (live !== undefined) live.accepted++
+    if (live !== undefined) live.accepted = (live.accepted ?? 0) + 1
   }
 
   /** The number of accepted, unexpired rumours that no peer is known to have. */
   unconfirmed(now: number): number {
-    return this.unexpired(now).reduce((sum, { isConfirmed, accepted }) => (isConfirmed ? sum : sum + accepted), 0)
+    return this.unexpired(now).reduce(
+      (sum, { keeper, accepted = 0 }) => (keeper === undefined ? sum + accepted : sum),
+      0
+    )
   }
 
   /** Notes the packets that a peer has, unless it is stopping. Returns whether it has every unexpired one. */
-  confirm({ lives, stopping }: Pick<Digest, 'lives' | 'stopping'>, now: number): boolean {
+  confirm(peer: string, { lives, stopping }: Pick<Digest, 'lives' | 'stopping'>, now: number): boolean {
     const theirs = heardIn(lives)
     let hasAll = true
     for (const [key, state] of this.#origins) {
       const heard = theirs.get(key)
       for (const live of state.live.values()) {
-        if (heard?.has(live.packet.number)) live.isConfirmed ||= !stopping
-        else if (live.until > now) hasAll = false
+        if (!heard?.has(live.packet.number)) hasAll &&= live.until <= now
+        else if (!stopping) live.keeper = peer
       }
     }
     return hasAll
   }
 
   /** Notes that a peer has seen the same packets as this node. */
-  confirmAll(now: number): void {
-    for (const live of this.unexpired(now)) live.isConfirmed = true
+  confirmAll(peer: string, now: number): void {
+    for (const live of this.unexpired(now)) live.keeper = peer
+  }
+
+  /** Takes over the unexpired packets from a peer that is stopping. */
+  inherit(rumoursIn: (packet: SealedPacket) => number, now: number): void {
+    for (const live of this.unexpired(now)) live.accepted ??= rumoursIn(live.packet)
+  }
+
+  /** Returns whether the peer was the keeper of any packet. */
+  forgetKeeper(peer: string, now: number): boolean {
+    const kept = [...this.unexpired(now).filter(({ keeper }) => keeper === peer)]
+    for (const live of kept) live.keeper = undefined
+    return kept.length > 0
   }
 
   /** The number of the first packet still stored for the incarnation. */

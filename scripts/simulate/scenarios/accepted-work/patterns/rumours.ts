@@ -21,6 +21,8 @@ interface Spread {
 export class Rumours implements Pattern {
   readonly #program: Program
   readonly #spreads = new Map<number, Spread>()
+  /** The processes that each stopping process had to account for. */
+  readonly #expected = new Map<Process, readonly Process[]>()
 
   constructor(program: Program) {
     this.#program = program
@@ -55,6 +57,10 @@ export class Rumours implements Pattern {
     spread.audience = program.contacts.expectedBy(origin)
   }
 
+  stopping(process: Process): void {
+    this.#expected.set(process, this.#program.contacts.expectedBy(process))
+  }
+
   *missing(): Iterable<Violation> {
     const program = this.#program
     for (const [id, { origin, at, resolvedAt, heard, audience }] of this.#spreads) {
@@ -62,13 +68,14 @@ export class Rumours implements Pattern {
         const wokeAt = listener.sleeps.findLast(({ from }) => from < resolvedAt + ARRIVAL_MS)?.to ?? 0
         const end = Math.max(resolvedAt, wokeAt) + ARRIVAL_MS
         if (heard.has(listener) || listener.stoppingAt < end) continue
-        if (program.excuse('abandoned', (origin.abandoned.rumours ?? 0) > 0)) continue
         const holders = [origin, ...heard]
+        const isReported = holders.some(({ abandoned }) => (abandoned.rumours ?? 0) > 0)
+        if (program.excuse('abandoned', isReported)) continue
         const isAsleep = end > at + TTL_MS || listener.sleptBetween(end - ARRIVAL_MS + 1, end)
         if (program.excuse('asleep', isAsleep || holders.some((holder) => holder.sleptBetween(at, end)))) continue
-        // The origin has handed the rumour over, and its heirs have stopped before the listener woke.
-        const isGone =
-          wokeAt > at && holders.some((one) => one !== origin) && holders.every((one) => one.stoppingAt < end)
+        // The heirs of the origin have stopped before the listener woke, and the last of them had never met it.
+        const last = holders.reduce((a, b) => (b.stoppedAt > a.stoppedAt ? b : a))
+        const isGone = wokeAt > at && last.stoppingAt < end && !this.#expected.get(last)!.includes(listener)
         if (program.excuse('last-copy', isGone)) continue
         yield new Violation('a rumour reaches every listener', { id, origin: origin.name, listener: listener.name })
       }
