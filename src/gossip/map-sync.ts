@@ -19,7 +19,7 @@ interface Components extends Pick<GossipComponents, 'membership' | 'copies' | 'c
   sender: GossipSender
   holders: MapHolders
   isDraining(): boolean
-  isWholeMesh(): boolean
+  isWholeMesh(isGone?: (peer: string) => boolean): boolean
   /** Resolves once earlier local writes have been passed to the broadcast. */
   broadcasted(): Promise<void>
   /** Called when the replica is no longer needed in memory. */
@@ -50,6 +50,7 @@ const LINGER_MS = 10_000
  * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
  * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
  * It then still waits for an absent node that stores the map, if it has no stored copy or one with less progress.
+ * After a sleep or a loss of all peers, the next `ready` merges the holders again. The replica serves its peers meanwhile.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
  * others, since it may be the only one that has them. A stored replica that the program has not opened fetches nothing,
@@ -67,6 +68,8 @@ export class MapSync {
   #sources = new MapSources()
   /** Whether the disk had the map when it was opened. */
   #wasStored = false
+  /** The node's count of joins when the replica last merged its sources. Undefined while it has yet to merge them. */
+  #mergedInJoin: number | undefined
   #announcement: 'due' | 'sent' | 'acknowledged' = 'due'
   #entry: { state: ReplicaState; version: number } | undefined
   #timer: Timer | undefined
@@ -91,18 +94,29 @@ export class MapSync {
 
   open(wasStored: boolean): void {
     this.map.open()
-    this.#ready = undefined
-    this.#sources = new MapSources()
+    this.#resetSources()
     this.#wasStored = wasStored
-    this.#announcement = 'due'
     this.#openedAt = this.#c.clock.monotonic()
     this.#announce()
     this.#step()
     if (!this.map.isLoaded) this.#load().catch(() => {})
   }
 
+  #resetSources(): void {
+    this.#ready = this.#mergedInJoin = undefined
+    this.#sources = new MapSources()
+    this.#announcement = 'due'
+  }
+
+  get #isMerged(): boolean {
+    return this.#mergedInJoin !== undefined
+  }
+
   /** A new promise replaces one that has rejected. The replica keeps trying whether or not a caller waits. */
   get ready(): Promise<void> {
+    const { isJoined, joins } = this.#c.membership
+    const isInUse = this.map.isOpen && !this.#c.isDraining()
+    if (this.#isMerged && isInUse && (!isJoined || joins !== this.#mergedInJoin)) this.#resetSources()
     if (this.#ready === undefined || this.map.state.isOverfull) {
       const ready = this.#becomeReady()
       this.#ready = ready
@@ -114,7 +128,7 @@ export class MapSync {
   }
 
   async #becomeReady(): Promise<void> {
-    if (!this.map.replica.isReady) {
+    if (!this.#isMerged) {
       await this.#load()
       await this.#c.membership.whenJoined({ signal: this.#stopped.signal })?.catch((error: unknown) => {
         throw this.#stopped.signal.reason ?? error
@@ -168,8 +182,8 @@ export class MapSync {
     const isOptional = map.unsafe === 0
     try {
       const timeout = map.unconfirmed > 0 ? this.#openedAt + JOINING_MS - clock.monotonic() : 0
-      if (!isOptional) await this.#becomeReady()
-      else if (timeout > 0) await membership.whenJoined({ timeout, signal: this.#stopped.signal })
+      if (!isOptional && !map.replica.isReady) await this.#becomeReady()
+      else if (isOptional && timeout > 0) await membership.whenJoined({ timeout, signal: this.#stopped.signal })
       if (isEnding) this.#finalVersion = map.replica.renew()
       await this.#wait(isEnding ? this.#finalVersion : map.writtenVersion, isOptional)
     } catch (error) {
@@ -187,7 +201,9 @@ export class MapSync {
       const absent = this.#c.holders.absent(map.id)
       if (absent !== undefined) return Math.max(map.unseen, map.writesSince(absent.asOf))
       // The map ends with this replica. That loses nothing if it is empty, or if no node is left to read it.
-      return map.isTransient || map.state.size === 0 || this.#c.isWholeMesh() ? 0 : map.unseen
+      if (map.isTransient || map.state.size === 0 || this.#c.isWholeMesh()) return 0
+      const isIntended = !map.isOpen || this.#c.isWholeMesh((peer) => holders.some((holder) => holder.peer === peer))
+      return isIntended ? map.unseen : map.state.size
     }
     // Every other replica is still fetching from this one.
     const isOnlyCopy = map.replica.isReady && holders.every(({ state }) => state === 'opening')
@@ -263,7 +279,7 @@ export class MapSync {
     let isNews = map.replica.confirmed > confirmed
     for (const effect of effects) {
       if (effect.kind === 'confirm') this.#confirm(effect, reply)
-      else if (effect.kind === 'caught-up' && !map.replica.isReady && this.#sources.merged(effect.from, effect.ready)) {
+      else if (effect.kind === 'caught-up' && !this.#isMerged && this.#sources.merged(effect.from, effect.ready)) {
         this.#movedAt = this.#c.clock.monotonic()
         isNews = true
       }
@@ -295,7 +311,7 @@ export class MapSync {
     const { map } = this
     if (this.#stopped.signal.aborted) return
     const wasOpened = Number.isFinite(this.#openedAt)
-    const isFetching = (): boolean => wasOpened && !map.replica.isReady && (map.isOpen || this.#waits.size > 0)
+    const isFetching = (): boolean => wasOpened && !this.#isMerged && (map.isOpen || this.#waits.size > 0)
     if (!isFetching() && this.#waits.size === 0) return
     const holders = this.#c.holders.of(map.id)
     if (isFetching() && map.isLoaded && this.#c.membership.isJoined) this.#fetch(holders)
@@ -317,11 +333,12 @@ export class MapSync {
     const source = sender.sourceOf(id)
     const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
     const next = this.#sources.next(holders, isArriving ? source : undefined)
-    if (next.kind === 'no-source' && this.#awaitedHolder() !== undefined) return
+    if (next.kind === 'no-source' && !this.map.replica.isReady && this.#awaitedHolder() !== undefined) return
     if (next.kind === 'fetch') {
       sender.abandon(id)
       this.#handle(next)
     } else if (next.kind === 'ready' || (next.kind === 'no-source' && this.#announcement === 'acknowledged')) {
+      this.#mergedInJoin = this.#c.membership.joins
       this.map.becomeReady()
       this.#announce()
     } else if (next.kind === 'no-source') this.#awaitAcknowledgement()
@@ -358,7 +375,7 @@ export class MapSync {
     const isAlone = isOptional
       ? isSilent || !takers.some(({ isAlive }) => isAlive)
       : takers.length === 0 && membership.isJoined && this.#awaitedHolder() === undefined
-    if (version === 0 && !isOptional ? map.replica.isReady : map.replica.confirmed >= version || isAlone) resolve()
+    if (version === 0 && !isOptional ? this.#isMerged : map.replica.confirmed >= version || isAlone) resolve()
     else if (map.state.isOverfull) reject(map.overfull())
     else if (clock.monotonic() - movedAt >= STALL_MS) reject(this.#stalled(version === 0 ? 'sent' : 'confirmed'))
     else return false

@@ -24,8 +24,8 @@ export interface MapsComponents extends GossipComponents {
   /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
   refused(peer: string): void
-  /** Whether the node has joined, and no other node is a member or is reconnecting. */
-  isWholeMesh(): boolean
+  /** Whether the node has joined, no node is reconnecting, and every member is one that `isGone` names. */
+  isWholeMesh(isGone?: (peer: string) => boolean): boolean
   /** Called when a map opens, so that the node starts receiving rumours. */
   opened(): void
 }

@@ -27,6 +27,7 @@ const JOIN_ADVICE =
 
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
 export class MembershipDriver implements Membership, Pinning, Distances {
+  joins = 0
   /** Called when the node must stop because another copy keeps its identity. */
   onDisplaced: () => void = () => {}
   /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */
@@ -373,6 +374,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         this.#recheckWaiters()
         break
       case 'joined':
+        this.joins++
         this.#isJoined = this.#machine.isJoined
         this.#joinWaiters.recheck()
         this.#recheckWaiters()

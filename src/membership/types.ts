@@ -37,6 +37,8 @@ export interface Membership {
    * It reads the clock, because it is false from the first moment after a sleep.
    */
   readonly isJoined: boolean
+  /** Rises each time that the node joins. What it learned before then may be outdated. */
+  readonly joins: number
   /** Whether the node is unjoined because it has just slept or stalled. It lasts for at most 4 s. */
   readonly isWaking: boolean
   /**

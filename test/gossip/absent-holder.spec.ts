@@ -192,11 +192,59 @@ describe('a map in memory that no other node holds', () => {
     }
   })
 
-  it('may end if a replica that has stopped had the writes', async () => {
-    await using mesh = await createMesh({ nodes: 3 })
-    const map = await ready(mesh, 1)
-    map.set('a', 1)
-    await ready(mesh, 2)
-    for (const i of [2, 1]) await mesh.nodes[i]!.stop()
+  for (const [first, last] of [
+    [1, 2],
+    [2, 1]
+  ] as const) {
+    it(`is abandoned by its last replica after the ${first === 1 ? 'writer' : 'reader'} has stopped`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      const map = await ready(mesh, 1)
+      map.set('a', 1)
+      await ready(mesh, 2)
+      await mesh.nodes[first]!.stop()
+      await assert.rejects(mesh.nodes[last]!.stop(), abandoned(1))
+    })
+  }
+
+  it('may end if its replicas are closed, or all nodes stop together', async () => {
+    for (const isClosed of [true, false]) {
+      await using mesh = await createMesh({ nodes: 3 })
+      const maps = [await ready(mesh, 0), await ready(mesh, 1), await ready(mesh, 2)]
+      maps[1]!.set('a', 1)
+      await maps[1]!.flush()
+      await mesh.advance(2_000)
+      if (!isClosed) await mesh.run(Promise.all(mesh.nodes.map((node) => node.stop())))
+      else {
+        for (const map of maps) {
+          map.close()
+          await mesh.advance(2_000)
+        }
+        for (const i of [2, 1, 0]) await mesh.nodes[i]!.stop()
+      }
+      assert.ok(mesh.nodes.every(({ state }) => state === 'stopped'))
+    }
   })
+})
+
+describe('a map that was ready before its node was away', () => {
+  for (const how of ['asleep', 'cut off']) {
+    it(`is ready again only with the changes that it missed while ${how}`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true })
+      const [cloud, laptop] = [await ready(mesh, 0), await ready(mesh, 1)]
+      cloud.set('obsolete', 1)
+      await cloud.flush()
+      if (how === 'asleep') mesh.pause(1)
+      mesh.partition([0], [1])
+      await mesh.advance(15_000)
+      cloud.set('model', 'large')
+      cloud.delete('obsolete')
+      await mesh.advance(15_000)
+      if (how === 'asleep') mesh.resume(1)
+      else await assert.rejects(mesh.run(laptop.ready), { code: 'ERR_NOT_JOINED' })
+      const contents = laptop.ready.then(() => [...laptop.entries()])
+      mesh.heal()
+      assert.deepEqual(await mesh.run(contents), [['model', 'large']])
+      assert.equal(laptop.ready, laptop.ready)
+    })
+  }
 })

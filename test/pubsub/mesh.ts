@@ -58,6 +58,7 @@ class SpreadMembership implements Membership, Pinning {
   partial = false
   readonly crowded = false
   readonly isJoined = true
+  readonly joins = 1
   readonly isWaking = false
   readonly #rumours: Rumours
   readonly #members = new Map<string, KnownMember>()

@@ -140,6 +140,11 @@ export class Maps implements Pattern {
     if (isStored || (seen.size === 1 && !wasAlone)) return false
     const wasLast = ([process, { heirs }]: [Process, Stop]): boolean =>
       !process.hasDisk && process.stoppedAt >= at && !heirs.some((heir) => heir.stoppingAt > process.stoppedAt)
-    return program.excuse('last-copy', [...this.#stops].some(wasLast))
+    const last = [...this.#stops].filter(wasLast)
+    const isReported = last.some(([{ abandoned }]) => (abandoned.mapWrites ?? 0) > 0)
+    const endedMesh = last.some(([{ stoppedAt }, { expected }]) =>
+      expected.every(({ stoppingAt }) => stoppingAt < stoppedAt + SPREAD_MS)
+    )
+    return program.excuse('abandoned', isReported) || program.excuse('last-copy', endedMesh)
   }
 }
