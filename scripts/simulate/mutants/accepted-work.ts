@@ -62,7 +62,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a stop does not count the rumours that it abandons',
-    seed: 1276,
+    seed: 959,
     file: 'src/gossip/gossip.ts',
     find: 'rumours: this.#abandoned',
     replace: 'rumours: 0'
@@ -78,7 +78,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a waking node passes on the members that have stopped meanwhile',
-    seed: 134,
+    seed: 95,
     file: 'src/membership/core/catch-up.ts',
     find: 'begin(ms: number): void {',
     replace: 'begin(ms: number): void { return'
