@@ -202,8 +202,9 @@ export class MapSync {
       if (absent !== undefined) return Math.max(map.unseen, map.writesSince(absent.asOf))
       // The map ends with this replica. That loses nothing if it is empty, or if no node is left to read it.
       if (map.isTransient || map.state.size === 0 || this.#c.isWholeMesh()) return 0
-      const isIntended = !map.isOpen || this.#c.isWholeMesh((peer) => holders.some((holder) => holder.peer === peer))
-      return isIntended ? map.unseen : map.state.size
+      // If the program has closed the map, or every member's replica is ending too, only unshared writes are a loss.
+      const allAreEnding = this.#c.isWholeMesh((peer) => holders.some((holder) => holder.peer === peer))
+      return !map.isOpen || allAreEnding ? map.unseen : map.state.size
     }
     // Every other replica is still fetching from this one.
     const isOnlyCopy = map.replica.isReady && holders.every(({ state }) => state === 'opening')

@@ -189,7 +189,7 @@ export class Lifecycle {
   }
 
   #unfinished(): AbandonedWork {
-    const { delivery, agents, handling, gossip, rates, platform } = this.#services
+    const { delivery, agents, handling, rates, platform } = this.#services
     const sent = delivery.abandoned
     const received = agents.inboxes().reduce((sum, inbox) => sum + inbox.unrepeatable, handling.unrepeatable)
     return {
@@ -197,7 +197,8 @@ export class Lifecycle {
       messages: sent.messages + received,
       publications: 0,
       tasks: (platform.gateways ?? []).reduce((sum, { abandoned = 0 }) => sum + abandoned, 0),
-      ...gossip.abandoned,
+      rumours: 0,
+      mapWrites: 0,
       rateLimitKeys: rates.unsaved
     }
   }

@@ -36,6 +36,6 @@ export function circuitOpenError(name: string): MeshError {
 export function partialViewError(name: string): MeshError {
   const message =
     `Cannot reach every instance of agent "${name}", because the mesh has outgrown this node's membership view. ` +
-    'Raise `limits.members`, name a `peer`, or publish to a topic.'
+    'Name a `peer`, or publish to a topic. If you have lowered `limits.members`, raise it.'
   return new MeshError('ERR_LIMIT', message, { details: { agent: name } })
 }
