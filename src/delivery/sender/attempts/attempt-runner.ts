@@ -472,8 +472,10 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       durable: template.durable,
       repeatable: isRepeatable(template)
     })
+    // An invalid call needs no dead letter, as long as its caller still waits for the error.
+    const isCallersError = outcome === 'invalid' && !send.draft?.isResolvedEarly
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
-    else if (verdict === 'fail') this.giveUp(send, error, outcome === 'invalid' ? undefined : codeOf(error))
+    else if (verdict === 'fail') this.giveUp(send, error, isCallersError ? undefined : codeOf(error))
     else if (verdict === 'exhausted') this.#exhausted(send, error)
     // Silence may be this node's own outage, so `WorkerLoss` has to confirm that crash.
     else if (verdict === 'poison' && attempt?.loss !== 'silent') this.#poison(send)
