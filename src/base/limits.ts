@@ -143,7 +143,7 @@ export interface Limits {
   durableTtl: number
   /** How long a caller-supplied id is remembered after its message settles. Default 86,400,000 ms (24 hours). */
   idRetention: number
-  /** Maximum caller-supplied ids remembered. The busiest senders lose their oldest. Default 1,000,000, about 32 MB. */
+  /** Maximum caller-supplied ids remembered. Beyond it, new ids fail with `ERR_LIMIT`. Default 1,000,000, about 32 MB. */
   sentIds: number
   /**
    * Maximum unfinished replicated jobs. Beyond it, only agents with few jobs get more, from a reserve of a

@@ -10,8 +10,6 @@ export type DeliveryEvent =
   | { kind: 'dead-letters-incomplete'; code: string; message: string }
   /** A dead letter was evicted because `limits.deadLetters` was reached, or the control plane's room for them. */
   | { kind: 'dead-letter-dropped'; id: string; agent: string; reason: 'full' }
-  /** Caller-supplied ids were evicted early because `limits.sentIds` was reached. */
-  | { kind: 'ids-forgotten'; count: number }
   /** A stored message cannot be decoded. It remains in the store. */
   | { kind: 'record-unreadable'; record: string; code: string; message: string }
   | JobsWaitingEvent

@@ -6,7 +6,7 @@ const range = (count: number): number[] => Array.from({ length: count }, (_, n) 
 const FULL = { code: 'ERR_QUEUE_FULL' }
 
 describe("a heavy user of a node's budgets", () => {
-  it("does not make a light sender's message run twice", async () => {
+  it('is refused new ids, forgets none and leaves room for a light sender', async () => {
     await using mesh = await createMesh({ nodes: [{ limits: { sentIds: 1_024 } }], seed: 1 })
     const node = mesh.nodes[0]!
     await node.agent('worker', { receive: () => {} })
@@ -14,9 +14,10 @@ describe("a heavy user of a node's budgets", () => {
     const send = async (from: typeof heavy, n: number): Promise<string> =>
       (await from.send('worker', n, { id: `id-${n}`, delivery: 'at-least-once' })).status
     for (const n of range(20)) await send(light, n)
-    for (const n of range(3_200)) await send(heavy, n)
-    for (const n of range(20)) assert.equal(await send(light, n), 'duplicate')
-    assert.equal(await send(heavy, 0), 'delivered')
+    const burst = await Promise.all(range(3_200).map((n) => send(heavy, n).catch(({ code }) => code)))
+    assert.deepEqual(burst, [...Array(2_028).fill('delivered'), ...Array(1_172).fill('ERR_LIMIT')])
+    for (const n of range(40)) assert.equal(await send(light, n), n < 20 ? 'duplicate' : 'delivered')
+    for (const n of [0, 2_027]) assert.equal(await send(heavy, n), 'duplicate')
   })
 
   it('evicts only its own dead letters', async () => {

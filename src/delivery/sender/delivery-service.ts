@@ -135,6 +135,7 @@ export class DeliveryService {
     this.#checkCapacity(template)
     checkExactlyOnceId(this.#components, template, overrides?.id)
     const send = this.#factory.compose(template, data, overrides)
+    if (send.identity !== undefined) this.#idempotent.checkRoom(send.identity.id, template.attributes)
     const receipt = send.identity === undefined ? this.#dispatcher.sendReliably(send) : this.#idempotent.send(send)
     const { draft } = send
     const late = (): MeshError | undefined =>

@@ -1,15 +1,15 @@
 /** Makes sends with a caller-supplied id idempotent. */
 
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
-import { hashText } from '../../base/core/hash.ts'
 import type { Clock } from '../../base/ports.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { type ReceiptLog, SettledReceipt, StoredReceipt } from '../../messaging/outgoing/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { DeadLetterStore, StoredDeadLetter } from './dead-letters/dead-letter-store.ts'
 import type { DeadLetters } from './dead-letters/dead-letters.ts'
-import { budgetOwnerOf } from './ids/budget-owner.ts'
+import { idOwnerOf } from './ids/budget-owner.ts'
 import { type ContentDigests, contentDigestsOf, isSameContent } from './ids/digest.ts'
 import type { SentIds } from './ids/sent-ids.ts'
 import type { TrackedSend } from './sends/tracked-send.ts'
@@ -35,6 +35,18 @@ export class IdempotentSends {
 
   constructor(components: IdempotentSendsComponents) {
     this.#components = components
+  }
+
+  /** Throws `ERR_LIMIT` if the id with this digest is new and cannot be remembered. Call before a message is accepted. */
+  checkRoom(id: string, attributes: AttributeSet): void {
+    const { ids, letterStore } = this.#components
+    if (this.#inFlight.has(id) || letterStore.named(id) !== undefined || letterStore.taken(id) !== undefined) return
+    ids.checkRoom(id, idOwnerOf(attributes))
+  }
+
+  /** See `SentIds.reserve`. */
+  reserve(attributes: AttributeSet, count: 1 | -1): void {
+    this.#components.ids.reserve(idOwnerOf(attributes), count)
   }
 
   /** Rejects with `ERR_ID_REUSED`, `ERR_STORAGE` or any send error. */
@@ -103,19 +115,24 @@ export class IdempotentSends {
 
   /** Marks a new or restored send as unsettled. */
   register(send: TrackedSend): void {
-    if (send.identity !== undefined) this.#inFlight.set(send.identity.id, send)
+    const { identity, template } = send
+    if (identity === undefined) return
+    if (!this.#inFlight.has(identity.id)) this.reserve(template.attributes, 1)
+    this.#inFlight.set(identity.id, send)
   }
 
   unregister(send: TrackedSend): void {
-    const { identity } = send
-    if (identity !== undefined && this.#inFlight.get(identity.id) === send) this.#inFlight.delete(identity.id)
+    const { identity, template } = send
+    if (identity === undefined || this.#inFlight.get(identity.id) !== send) return
+    this.#inFlight.delete(identity.id)
+    this.reserve(template.attributes, -1)
   }
 
   /** Returns the writes that remember a delivered message with an identity. */
   remember({ identity, attempts, attempt, template }: TrackedSend): Change[] {
     const at = Math.floor(this.#components.clock.now())
     const { id: name, content } = identity!
-    const owner = hashText(budgetOwnerOf(template.attributes)).toString(36)
+    const owner = idOwnerOf(template.attributes)
     return this.#components.ids.add({ name, content, at, attempts, peer: attempt!.peer, owner })
   }
 }

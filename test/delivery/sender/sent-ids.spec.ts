@@ -1,20 +1,25 @@
 import assert from 'node:assert/strict'
 import { digestOf } from '../../../src/delivery/sender/ids/digest.ts'
 import { SentIds } from '../../../src/delivery/sender/ids/sent-ids.ts'
-import type { NodeEventBody } from '../../../src/node/events.ts'
+import { IdempotentActions } from '../../../src/delivery/sender/sends/idempotent-actions.ts'
 import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 import { systemClock } from '../../../src/system/clock.ts'
+import { withMesh } from '../../agent/fixtures.ts'
+import { numbers } from '../../kit/numbers.ts'
+
+const FULL = { code: 'ERR_LIMIT', message: /limits\.sentIds.*limits\.idRetention/ }
 
 /** Sent IDs on a persistent store, with a manual clock. */
 function fixture(limits = {}) {
   const store = createMemoryStore()
-  const events: NodeEventBody[] = []
-  const time = { now: 1_000 }
+  const time = { now: 1_000, monotonic: 0 }
+  const components = {
+    store: () => store,
+    clock: { ...systemClock, now: () => time.now, monotonic: () => time.monotonic }
+  }
   const life = async (): Promise<SentIds> => {
     const ids = new SentIds({
-      store: () => store,
-      clock: { ...systemClock, now: () => time.now },
-      emit: (event) => events.push(event),
+      ...components,
       limits: { idRetention: 10_000, sentIds: 1_000_000, ...limits }
     })
     await ids.load((record, error) => assert.fail(`${record}: ${error}`))
@@ -26,7 +31,7 @@ function fixture(limits = {}) {
     for await (const [key] of store.entries('')) found.push(key)
     return found
   }
-  return { life, add, keys, time, events }
+  return { life, add, keys, time, components }
 }
 
 const nameOf = (n: number): string => digestOf(`name ${n}`).toString('latin1')
@@ -58,7 +63,7 @@ describe('caller-supplied ids', () => {
   })
 
   it('expire from memory and disk after the retention period', async () => {
-    const { life, add, keys, time, events } = fixture()
+    const { life, add, keys, time } = fixture()
     const ids = await life()
     for (let n = 1; n <= 1_100; n++) await add(ids, n)
     time.now += 9_999
@@ -68,33 +73,67 @@ describe('caller-supplied ids', () => {
     assert.equal(await ids.find(nameOf(1_100)), undefined)
     await add(ids, 1_101)
     assert.equal((await keys()).length, 77, 'the full page is gone')
-    assert.deepEqual(events, [])
   })
 
-  it('are bounded, and early evictions are reported [slow]', async () => {
-    const { life, add, events } = fixture({ sentIds: 2_048 })
+  it('are all kept at the limit, which refuses only new ids of the heavy owner, also after a restart', async () => {
+    const { life, add, time } = fixture({ sentIds: 1_024 })
+    const first = await life()
+    for (let n = 1; n <= 2_050; n++) {
+      const owner = n > 2_040 ? 'light' : 'heavy'
+      first.checkRoom(nameOf(n), owner)
+      await add(first, n, { owner })
+    }
+    for (const ids of [first, await life()]) {
+      assert.throws(() => ids.checkRoom(nameOf(0), 'heavy'), FULL)
+      ids.checkRoom(nameOf(0), 'light')
+      for (const n of [1, 2_040, 2_050]) {
+        ids.checkRoom(nameOf(n), 'heavy')
+        assert.equal((await ids.find(nameOf(n)))?.attempts, n)
+      }
+    }
+    time.now += 9_999
+    assert.throws(() => first.checkRoom(nameOf(0), 'heavy'), FULL)
+    time.now += 1
+    first.checkRoom(nameOf(0), 'heavy')
+  })
+
+  it('do not fill the table for good if a wrong clock has dated them ahead', async () => {
+    const { life, add, time } = fixture({ sentIds: 1_024 })
     const ids = await life()
-    for (let n = 1; n <= 5_000; n++) {
-      await add(ids, n, { owner: 'a' })
-      assert(ids.size <= 2_048)
-    }
-    assert.equal(await ids.find(nameOf(1)), undefined)
-    assert.equal((await ids.find(nameOf(5_000)))?.attempts, 5_000)
-    assert.deepEqual(events, Array(3).fill({ kind: 'ids-forgotten', count: 1_024 }))
+    for (let n = 1; n <= 2_048; n++) await add(ids, n, { owner: 'a', at: 1e12 })
+    assert.throws(() => ids.checkRoom(nameOf(0), 'a'), FULL)
+    time.monotonic += 10_000
+    ids.checkRoom(nameOf(0), 'a')
   })
 
-  it('of a light owner outlast those of a heavy one, also across restarts [slow]', async () => {
-    const { life, add, time } = fixture({ sentIds: 2_048 })
-    let ids = await life()
-    for (let n = 1; n <= 10_000; n++) {
-      await add(ids, n, { owner: n % 500 === 1 ? 'light' : 'heavy' })
-      if (n % 3_000 === 0) ids = await life()
-      assert(ids.size <= 2_048)
-    }
-    for (let n = 1; n <= 10_000; n += 500) assert.equal((await ids.find(nameOf(n)))?.attempts, n)
-    assert.equal(await ids.find(nameOf(2)), undefined)
-    time.now += 10_000
-    assert.equal(await ids.find(nameOf(1)), undefined)
-    assert((await life()).size < 1_024)
+  it('refuse a new action at the limit before it runs, and do not count a failed one', async () => {
+    const { life, components } = fixture({ sentIds: 1_024 })
+    const actions = new IdempotentActions(await life(), components)
+    let runs = 0
+    const once = (n: number, action = async () => ++runs) => actions.once(['publish', 'caller'], `${n}`, n, action)
+    await assert.rejects(once(0, async () => assert.fail()))
+    await Promise.allSettled(numbers(2_100).map((n) => once(n)))
+    await assert.rejects(once(2_048), FULL)
+    assert.deepEqual([await once(0), runs], [undefined, 2_048])
   })
+
+  it('count from the acceptance of a delayed message until they expire or it is cancelled', () =>
+    withMesh({ nodes: [{ limits: { sentIds: 1_024, idRetention: 60_000 } }] }, async (mesh) => {
+      let runs = 0
+      const agent = await mesh.nodes[0]!.agent('worker', { receive: () => void runs++ })
+      const send = (id: string, options = {}) => agent.send('worker', 0, { id, ...options })
+      const later = { delay: 10_000 }
+      await Promise.all(numbers(2_048).map((n) => send(`${n}`, later)))
+      for (const options of [{}, later]) await assert.rejects(send('new', options), FULL)
+      await agent.send('worker', 0)
+      await agent.cancel('1')
+      await send('new')
+      await mesh.advance(20_000)
+      assert.equal(runs, 2_049)
+      await assert.rejects(send('newer'), FULL)
+      assert.equal((await send('0')).status, 'duplicate')
+      assert.equal((await (await send('0', later)).settled).status, 'duplicate')
+      await mesh.advance(60_000)
+      await Promise.all(numbers(2_048).map((n) => send(`next ${n}`)))
+    }))
 })

@@ -31,10 +31,4 @@ export class Shares {
   fits(limit: number, owner: string, size = 1): boolean {
     return fitsShare(limit, this.total, this.of(owner), size)
   }
-
-  /** The owners that use the least, as many as fit in `room` together. */
-  smallest(room: number): Set<string> {
-    const ascending = [...this.byOwner].sort(([, a], [, b]) => a - b)
-    return new Set(ascending.filter(([, size]) => (room -= size) >= 0).map(([owner]) => owner))
-  }
 }

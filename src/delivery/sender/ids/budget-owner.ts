@@ -1,4 +1,5 @@
 import type { AttributeSet } from '../../../../protocols/envelope/header/attributes.ts'
+import { hashText } from '../../../base/core/hash.ts'
 import { agentOf } from '../../../messaging/source.ts'
 
 const owners = new WeakMap<AttributeSet, string>()
@@ -12,4 +13,9 @@ export function budgetOwnerOf(attributes: AttributeSet): string {
   if (owner === undefined)
     owners.set(attributes, (owner = `${agentOf(attributes.source)}\n${attributes.routing?.target}`))
   return owner
+}
+
+/** The short form of the owner that is stored with a caller-supplied id. */
+export function idOwnerOf(attributes: AttributeSet): string {
+  return hashText(budgetOwnerOf(attributes)).toString(36)
 }

@@ -1,18 +1,17 @@
 /** Remembers the caller-supplied ids of completed sends for `limits.idRetention`. */
 
+import { MeshError } from '../../../../protocols/errors.ts'
 import type { Change } from '../../../base/core/change.ts'
 import { Shares } from '../../../base/core/flow/fair-share.ts'
 import { handled } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import type { Store } from '../../../storage/types.ts'
 import { PageIndex } from '../../core/page-index.ts'
-import type { DeliveryEvent } from '../../events.ts'
 import { decodeSent, encodeSent, type SentRecord } from './sent-record.ts'
 
 export interface SentIdsComponents {
   store: () => Store
   clock: Clock
-  emit: (event: DeliveryEvent) => void
   limits: { idRetention: number; sentIds: number }
 }
 
@@ -23,20 +22,21 @@ const IDS_PER_PAGE = 1_024
 interface Page {
   readonly number: number
   /** When its last message completed, in wall-clock ms. */
-  last: number
-  /** The oldest pages are read ahead, so that their deletion is part of the write that causes it. */
-  reading?: Promise<unknown>
-  records?: readonly SentRecord[]
+  readonly last: number
+  /** When it was filled or loaded, in monotonic ms. It bounds the life of a page that a wrong clock has dated ahead. */
+  readonly heldSince: number
+  readonly owners: Shares
 }
 
 /**
  * Ids are stored singly as `ids/<page>/<n>` until the page is full, then merged into `ids/<page>`. Memory holds the
- * open page, and 24 to 48 bytes for each other id. At the limit the oldest page is deleted, but the ids of the owners
- * that have the fewest move to the open page.
+ * open page, 24 to 48 bytes for each other id, and each page's count by owner. A page is deleted only when all its ids
+ * have expired, so at the limit `checkRoom` refuses new ids.
  */
 export class SentIds {
   readonly #components: SentIdsComponents
   readonly #index = new PageIndex()
+  /** The ids in the pages and the reserved ones, by owner. */
   readonly #shares = new Shares()
   /** Full pages, oldest first. */
   readonly #pages: Page[] = []
@@ -67,17 +67,30 @@ export class SentIds {
         unreadable(key, error)
       }
     }
-    const changes: Change[] = []
-    for (let oldest: Page | undefined; oldest !== this.#pages[0]; this.#expire(changes)) {
-      oldest = this.#pages[0]
-      if (oldest !== undefined) await this.#readAhead(oldest)
-    }
-    if (changes.length > 0) void handled(this.#components.store().write(changes))
+    this.#expire()
   }
 
   /** Includes expired ids until their page is deleted. */
   get size(): number {
-    return this.#pages.length * IDS_PER_PAGE + this.#open.length
+    return this.#shares.total
+  }
+
+  /** Throws `ERR_LIMIT` if the id is new and its owner has no room. */
+  checkRoom(name: string, owner: string): void {
+    const { sentIds, idRetention } = this.#components.limits
+    this.#expire()
+    // The extra page makes up for the expired ids of the oldest page, which still count.
+    if (this.#shares.fits(sentIds + IDS_PER_PAGE, owner)) return
+    if (this.#byName.has(name) || this.#index.pagesOf(fingerprintOf(name)).length > 0) return
+    const message =
+      `Cannot accept a new message id, because this node has reached limits.sentIds (${sentIds}) and must remember each ` +
+      `id for limits.idRetention (${idRetention} ms). Raise limits.sentIds, lower limits.idRetention, or send without an id.`
+    throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.sentIds' } })
+  }
+
+  /** Counts an id while its message is unsettled, so that a burst cannot pass the limit. -1 gives the room back. */
+  reserve(owner: string, count: 1 | -1): void {
+    this.#shares.add(owner, count)
   }
 
   /** Looks up an id digest. Returns a promise only if a page must be read. */
@@ -91,17 +104,13 @@ export class SentIds {
   /** Adds an id, and returns the changes to write with the message's completion. */
   add(record: SentRecord): Change[] {
     const changes: Change[] = []
-    this.#append(record, changes)
-    this.#expire(changes)
-    return changes
-  }
-
-  #append(record: SentRecord, changes: Change[]): void {
     const key = this.#key(this.#used++)
     this.#shares.add(record.owner, 1)
     this.#note(record)
     if (this.#used < IDS_PER_PAGE) changes.push({ key, value: encodeSent([record]) })
     else this.#close(changes)
+    this.#expire()
+    return changes
   }
 
   async #searchPages(name: string, pages: readonly number[]): Promise<SentRecord | undefined> {
@@ -109,21 +118,12 @@ export class SentIds {
       const record = (await this.#read(page)).find((one) => one.name === name && this.#ifUnexpired(one))
       if (record !== undefined) return record
     }
-    // The id may have moved while its page was being read.
-    return pages.every((page) => page >= (this.#pages[0]?.number ?? this.#number)) ? undefined : this.find(name)
+    return undefined
   }
 
   async #read(page: number): Promise<SentRecord[]> {
     const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#components.store().get(pageKey(page)))
     return bytes === undefined ? [] : decodeSent(bytes)
-  }
-
-  #readAhead(page: Page): Promise<unknown> {
-    page.reading ??= this.#read(page.number).then(
-      (records) => (page.records = records),
-      () => (page.records = [])
-    )
-    return page.reading
   }
 
   #ifUnexpired(record: SentRecord): SentRecord | undefined {
@@ -158,30 +158,23 @@ export class SentIds {
 
   #full(number: number, records: readonly SentRecord[]): void {
     for (const { name } of records) this.#index.add(fingerprintOf(name), number)
-    this.#pages.push({ number, last: Math.max(0, ...records.map(({ at }) => at)) })
+    const owners = new Shares()
+    for (const { owner } of records) owners.add(owner, 1)
+    const last = Math.max(0, ...records.map(({ at }) => at))
+    this.#pages.push({ number, last, heldSince: this.#components.clock.monotonic(), owners })
   }
 
-  /** Deletes whole pages that are expired or over the limit. */
-  #expire(changes: Change[]): void {
-    const { clock, limits, emit } = this.#components
-    const old = clock.now() - limits.idRetention
-    const limit = Math.max(limits.sentIds, IDS_PER_PAGE)
-    for (let page = this.#pages[0]; page?.records !== undefined; page = this.#pages[0]) {
-      if (page.last > old && this.size <= limit) return
-      // Half of the limit, so that at most one id moves for each that is evicted.
-      const light = this.#shares.smallest(limit / 2)
-      const kept = page.records.filter(({ owner, at }) => at > old && light.has(owner))
-      if (page.last > old && kept.length < IDS_PER_PAGE)
-        emit({ kind: 'ids-forgotten', count: IDS_PER_PAGE - kept.length })
-      for (const { owner } of page.records) this.#shares.add(owner, -1)
-      for (const record of kept) this.#append(record, changes)
+  /** Deletes the pages whose ids have all expired. If the write fails, the next start deletes them. */
+  #expire(): void {
+    const { clock, limits, store } = this.#components
+    for (let page = this.#pages[0]; page !== undefined; page = this.#pages[0]) {
+      if (Math.max(clock.now() - page.last, clock.monotonic() - page.heldSince) < limits.idRetention) return
+      for (const [owner, count] of page.owners.byOwner) this.#shares.add(owner, -count)
       this.#pages.shift()
       this.#unsaved.delete(page.number)
       this.#index.forgetBefore(page.number + 1)
-      changes.push({ key: pageKey(page.number), value: undefined })
+      void handled(store().write([{ key: pageKey(page.number), value: undefined }]))
     }
-    for (const page of this.#pages.slice(0, 1 + Math.max(0, this.size - limit) / IDS_PER_PAGE))
-      void this.#readAhead(page)
   }
 }
 

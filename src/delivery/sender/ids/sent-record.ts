@@ -31,10 +31,7 @@ export interface SentRecord {
   attempts: number
   /** The receiver of the last attempt. Empty for an action. */
   peer: string
-  /**
-   * A hash that groups records for eviction, for a send by its sender and target. At `limits.sentIds`, the owners with
-   * the fewest ids keep theirs, so that a busy sender cannot evict the ids of a quiet one.
-   */
+  /** The hash of the owner that the record counts against in `limits.sentIds`. For a send, see `idOwnerOf`. */
   owner: string
 }
 

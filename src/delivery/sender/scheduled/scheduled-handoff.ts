@@ -31,7 +31,7 @@ export interface HandoffComponents {
   atMostOnce: Pick<AtMostOnce, 'post'>
   dispatcher: Pick<Dispatcher, 'sendReliably'>
   factory: Pick<TrackedSendFactory, 'restore'>
-  ids: Pick<IdempotentSends, 'send'>
+  ids: Pick<IdempotentSends, 'send' | 'checkRoom' | 'reserve'>
   totalOrder: Pick<SequencerClient, 'forAll'>
   letters: Pick<DeadLetterQueue, 'addMessage'>
 }

@@ -184,7 +184,7 @@ export class Scheduler implements HandoffOwner {
   claim(send: ScheduledSend): boolean {
     if (!send.pending) return false
     send.pending = false
-    this.#shares.add(budgetOwnerOf(send.template.attributes), -1)
+    this.#count(send, -1)
     this.#timetable.remove(send)
     this.#pending.delete(send)
     return true
@@ -220,9 +220,10 @@ export class Scheduler implements HandoffOwner {
   }
 
   #accept(send: ScheduledSend, draft: Draft): ScheduledSend {
-    const { store, limits, letterStore } = this.#components
+    const { store, limits, letterStore, ids } = this.#components
     const { name, attributes, delivery } = send.template
     if (delivery !== 'at-most-once') letterStore.checkRoom(name, attributes)
+    if (remembersId(send)) ids.checkRoom(send.name ?? '', attributes)
     if (!this.#shares.fits(limits.outboxMessages, budgetOwnerOf(attributes))) {
       throw new MeshError('ERR_QUEUE_FULL', `${this.size} messages are scheduled. Raise limits.outboxMessages.`)
     }
@@ -255,10 +256,16 @@ export class Scheduler implements HandoffOwner {
       return
     }
     send.pending = true
-    this.#shares.add(budgetOwnerOf(send.template.attributes), 1)
+    this.#count(send, 1)
     this.#pending.add(send)
     this.#timetable.add(send)
     this.#wakeup.arm()
+  }
+
+  #count(send: ScheduledSend, count: 1 | -1): void {
+    const { attributes } = send.template
+    this.#shares.add(budgetOwnerOf(attributes), count)
+    if (remembersId(send)) this.#components.ids.reserve(attributes, count)
   }
 
   #release(): Promise<void> {
@@ -324,6 +331,11 @@ export class Scheduler implements HandoffOwner {
     const { clock } = this.#components
     return { wall: clock.now(), monotonic: clock.monotonic() }
   }
+}
+
+/** Copies for `to: 'all'` get an id even if the caller has supplied none. */
+function remembersId({ template, name, toAll }: ScheduledSend): boolean {
+  return template.delivery !== 'at-most-once' && (name !== undefined || toAll)
 }
 
 function* batchesOf(sends: readonly ScheduledSend[]): Generator<ScheduledSend[]> {

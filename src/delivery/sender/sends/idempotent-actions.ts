@@ -25,8 +25,8 @@ export class IdempotentActions {
 
   /**
    * Runs the action unless one with this scope and id has succeeded, and then resolves with undefined. Rejects with
-   * `ERR_ID_REUSED` if that one had different content. `content` is decoded data. `scope` starts with the kind of
-   * action and its caller, which own the id.
+   * `ERR_ID_REUSED` if that one had different content, and with `ERR_LIMIT` if a new id cannot be remembered.
+   * `content` is decoded data. `scope` starts with the kind of action and its caller, which own the id.
    */
   once<T>(scope: readonly string[], id: string, content: unknown, action: () => Promise<T>): Promise<T | undefined> {
     const name = digestOf(JSON.stringify([scope, id])).toString('latin1')
@@ -50,7 +50,14 @@ export class IdempotentActions {
         details: { id }
       })
     }
-    const result = await action()
+    this.#ids.checkRoom(record.name, record.owner)
+    this.#ids.reserve(record.owner, 1)
+    let result: T
+    try {
+      result = await action()
+    } finally {
+      this.#ids.reserve(record.owner, -1)
+    }
     const { store, clock } = this.#components
     const changes = this.#ids.add({ ...record, at: Math.floor(clock.now()), attempts: 1, peer: '' })
     // The action has succeeded. If the disk refuses the id, it is still remembered until the node stops.
