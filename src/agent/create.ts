@@ -106,10 +106,9 @@ type AgentsComponents = Components &
 interface AgentServices {
   agents: AgentManager
   cycles: CycleMonitor
-  localState: LocalStateMonitor
 }
 
-/** Creates the manager that registers agents and connects them to the messaging patterns, and its monitors. */
+/** Creates the manager that registers agents and connects them to the messaging patterns, and its cycle monitor. */
 export function createAgents({ limits }: { limits: Limits }, components: AgentsComponents): AgentServices {
   const { host, tracer, coalescer, emit, messageBuilder, consensus, sealing, policy, keys } = components
   const { caller, discovery, resolver, sent } = components
@@ -139,5 +138,5 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     catalog: discovery.catalog,
     node: cycles.sends.wrap(tracedSends(node, tracer, sent.transportTo))
   })
-  return { agents, cycles, localState }
+  return { agents, cycles }
 }

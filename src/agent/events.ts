@@ -45,8 +45,6 @@ export type AgentEvent =
   | { kind: 'send-cycle'; agent: string; agents: readonly string[]; keyed: boolean; resolved: boolean }
   /** A handler ran a step for a message that was sent without `durable: 'replicated'`. Emitted once per agent. */
   | { kind: 'step-not-stored'; agent: string; type: string; id: string; step: string }
-  /** An agent uses state that is local to this node, and the node `peer` hosts it too. Emitted once per agent. */
-  | { kind: 'state-split'; agent: string; peer: string }
   /** A placed agent became active on this node (`placed`), or its move from the node `from` to this one began or ended. */
   | { kind: 'placement-changed'; agent: string; change: 'placed' | 'moving' | 'moved'; from: string | undefined }
   /** The event loop was blocked for longer than `failureTimeout`, so peers may have declared this node dead. */

@@ -336,7 +336,7 @@ export interface AgentHandlers extends MailboxOptions, WaitOptions {
    *
    * Without a `timeout`, registration waits for as long as the control plane is forming.
    *
-   * By default the state is local to the node, and an exactly-once commit fails with `ERR_CONFIG` while another node
+   * By default the state is local to the node, and a commit that changes it fails with `ERR_CONFIG` while another node
    * hosts the agent. `false` asks for one copy of the state on each node.
    *
    * @example

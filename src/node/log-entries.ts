@@ -204,12 +204,6 @@ export function messageOf(event: NodeEvent): string {
       return cycleMessage(event)
     case 'state-stalled':
       return `state-stalled: handlers are waiting for group "${event.group}". Check that a majority of its voters is up.`
-    case 'state-split':
-      return (
-        `state-split: agent "${event.agent}" uses state that is local to this node, but ${event.peer} hosts the agent ` +
-        'too. Each host has its own copy, so the state splits, and a new host starts without it. Register the agent ' +
-        'with "coordinated" or "placed" on every host, keep the state in a database, or run the agent on one node only.'
-      )
     case 'worker-ejected':
       return (
         `worker-ejected: agent "${event.agent}" on ${event.peer} fails "${event.type}" far more often than its other ` +

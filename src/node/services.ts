@@ -4,7 +4,6 @@ import type { ActiveHandlers } from '../agent/handlers/active-handlers.ts'
 import type { ReceiveContext } from '../agent/handlers/context.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { LoadShedder } from '../agent/host/load-shedder.ts'
-import type { LocalStateMonitor } from '../agent/host/local-state-monitor.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
 import { DecodeBudget } from '../base/decode-budget.ts'
 import { EventHub } from '../base/event-hub.ts'
@@ -112,7 +111,6 @@ export class Services {
   readonly messageBuilder: MessageBuilder
   readonly agents: AgentManager
   readonly cycles: CycleMonitor
-  readonly localState: LocalStateMonitor
   readonly pubsub: PubSub
   readonly copies: StoredCopies
   readonly gossip: GossipDriver
@@ -306,7 +304,6 @@ export class Services {
     })
     this.agents = hosting.agents
     this.cycles = hosting.cycles
-    this.localState = hosting.localState
     const { busy } = platform
     this.load = busy && new LoadReporter({ membership, clock, rng, busy, hasAgents: () => this.registry.size > 0 })
     this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
@@ -379,9 +376,6 @@ export class Services {
     if (event.kind === 'refused' && ('code' in event ? event.code === 'ERR_UNTRUSTED' : event.reason === 'stale')) {
       this.keys.checkClock(event.peer)
     }
-    if (event.kind === 'agent-up') {
-      this.registry.rebalance(event.name)
-      this.localState.check(event.name)
-    }
+    if (event.kind === 'agent-up') this.registry.rebalance(event.name)
   }
 }

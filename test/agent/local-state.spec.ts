@@ -1,87 +1,98 @@
 import assert from 'node:assert/strict'
-import type { MeshError, Receiver } from '../../src/index.ts'
+import type { Agent, AgentHandlers, MeshError, Receiver } from '../../src/index.ts'
 import type { Mesh } from '../../src/testing/index.ts'
-import { eventsOf, withMesh } from './fixtures.ts'
+import { withMesh } from './fixtures.ts'
 
 const put: Receiver = (_, ctx) => ctx.commit([{ type: 'put', key: 'total', value: 1 }])
-
-/** Returns a function that lists the node's `state-split` events since this call. */
-function splitsOf(mesh: Mesh, i: number): () => Promise<{ agent: string; peer: string }[]> {
-  const events = eventsOf(mesh, i)
-  return async () => {
-    await mesh.advance(1_000)
-    return events.flatMap((event) => (event.kind === 'state-split' ? { agent: event.agent, peer: event.peer } : []))
-  }
-}
 
 const ONCE = { delivery: 'exactly-once', type: 'book' } as const
 const SPLIT = { code: 'ERR_CONFIG', message: /coordinated: true/ }
 
-const splitWith = (mesh: Mesh, i: number) => [{ agent: 'counter', peer: String(mesh.nodes[i]!.peerId) }]
+const totalsOf = (hosts: readonly Agent[]) => Promise.all(hosts.map(({ state }) => state.get('total')))
+const lettersOf = async (mesh: Mesh, i: number) =>
+  (await Array.fromAsync(mesh.nodes[i]!.deadLetters.list())).map(({ code }) => code)
 
 describe('an agent with local state', () => {
   const test = (title: string, work: (mesh: Mesh) => Promise<void>) =>
     it(title, () => withMesh({ nodes: 3, disks: true }, work))
+  const pool = (mesh: Mesh, handlers: AgentHandlers) =>
+    Promise.all([1, 2].map((i) => mesh.nodes[i]!.agent('counter', handlers)))
 
-  test('is reported once when other hosts follow', async (mesh) => {
-    const splits = splitsOf(mesh, 0)
+  test('commits only while no other node hosts it', async (mesh) => {
     await mesh.nodes[0]!.agent('counter', { receive: put })
     const counter = await mesh.nodes[0]!.agent('counter', { receive: put })
     await counter.send('counter', 1)
-    assert.deepEqual(await splits(), [])
-    for (const i of [1, 2]) await mesh.nodes[i]!.agent('counter', { receive: put })
-    await counter.send('counter', 1, { to: 'all' })
-    assert.deepEqual(await splits(), splitWith(mesh, 1))
-  })
-
-  for (const [use, receive] of Object.entries<Receiver>({
-    commits: put,
-    reads: (_, ctx) => ctx.state.get('total'),
-    lists: (_, ctx) => Array.fromAsync(ctx.state.entries())
-  })) {
-    test(`is reported when it first ${use} state beside another host`, async (mesh) => {
-      const splits = splitsOf(mesh, 0)
-      await mesh.nodes[1]!.agent('counter', { receive })
-      const counter = await mesh.nodes[0]!.agent('counter', { receive })
-      assert.deepEqual(await splits(), [])
-      await counter.send('counter', 1, { to: 'all' })
-      assert.deepEqual(await splits(), splitWith(mesh, 1))
-    })
-  }
-
-  for (const deleted of [false, true]) {
-    test(`is ${deleted ? 'not reported for deleted state' : 'reported for state'} on disk`, async (mesh) => {
-      const remove: Receiver = (_, ctx) => ctx.commit([{ type: 'delete', key: 'total' }])
-      const counter = await mesh.nodes[2]!.agent('counter', { receive: { put, remove } })
-      await counter.send('counter', 1, { type: 'put' })
-      if (deleted) await counter.send('counter', 1, { type: 'remove' })
-      await mesh.restart(2)
-      const splits = splitsOf(mesh, 2)
-      await mesh.nodes[1]!.agent('counter', { receive: put })
-      await mesh.nodes[2]!.agent('counter', { receive: put })
-      assert.deepEqual(await splits(), deleted ? [] : splitWith(mesh, 1))
-    })
-  }
-
-  test('is not reported if it is meant to be per node', async (mesh) => {
-    const splits = splitsOf(mesh, 0)
-    await mesh.nodes[1]!.agent('counter', { receive: put, coordinated: false })
-    const counter = await mesh.nodes[0]!.agent('counter', { receive: put, coordinated: false })
-    assert.equal((await counter.send('counter', 1, { ...ONCE, to: 'all' })).length, 2)
-    assert.deepEqual([await splits(), await counter.state.get('total')], [[], 1])
-  })
-
-  test('is not reported after it has closed', async (mesh) => {
-    const splits = splitsOf(mesh, 0)
-    const counter = await mesh.nodes[0]!.agent('counter', { receive: put })
+    const other = await mesh.nodes[1]!.agent('counter', { receive: put })
+    await assert.rejects(counter.send('counter', 1, { to: 'all' }), SPLIT)
+    assert.deepEqual(await totalsOf([counter, other]), [1, undefined])
+    await other.close()
+    await mesh.advance(1_000)
     await counter.send('counter', 1)
-    await counter.close()
-    await mesh.nodes[1]!.agent('counter', { receive: put })
-    assert.deepEqual(await splits(), [])
+  })
+
+  test('fails a request or a stream beside another host, even if the handler catches the error', async (mesh) => {
+    const swallow: Receiver = (message, ctx) => Promise.resolve(put(message, ctx)).catch(() => 'done')
+    const hosts = await pool(mesh, {
+      handle: {
+        swallow,
+        async *parts(message, ctx) {
+          yield 1
+          yield await swallow(message, ctx)
+        }
+      }
+    })
+    for (const caller of [await mesh.nodes[0]!.agent('user'), hosts[0]!]) {
+      await assert.rejects(caller.request('counter', 1, { type: 'swallow' }), SPLIT)
+      await assert.rejects(Array.fromAsync(caller.stream('counter', 1, { type: 'parts' })), SPLIT)
+    }
+    assert.deepEqual(await totalsOf(hosts), [undefined, undefined])
+  })
+
+  test('does not change it for an at-most-once message beside another host', async (mesh) => {
+    const codes: string[] = []
+    const receive: Receiver = (message, ctx) => Promise.resolve(put(message, ctx)).catch(({ code }) => codes.push(code))
+    const hosts = await pool(mesh, { receive })
+    await hosts[0]!.send('counter', 1, { delivery: 'at-most-once' })
+    await mesh.advance(1_000)
+    assert.deepEqual([codes, await totalsOf(hosts)], [['ERR_CONFIG'], [undefined, undefined]])
+  })
+
+  for (const [kind, options] of Object.entries({
+    durable: { durable: true },
+    delayed: { delay: 10, durable: false }
+  })) {
+    test(`leaves a refused ${kind} message as a dead letter that can be replayed`, async (mesh) => {
+      const hosts = await pool(mesh, { receive: put })
+      const { id, settled } = await (await mesh.nodes[0]!.agent('user')).send('counter', 1, options)
+      await assert.rejects(settled, SPLIT)
+      assert.deepEqual(await lettersOf(mesh, 0), ['ERR_CONFIG'])
+      await mesh.nodes[1]!.stop()
+      await (await mesh.nodes[0]!.deadLetters.replay(id))!.settled
+      assert.equal(await hosts[1]!.state.get('total'), 1)
+    })
+  }
+
+  test('leaves a refused message as a dead letter if a cycle has resolved its send', async (mesh) => {
+    await mesh.nodes[1]!.agent('counter', { receive: { other: put } })
+    const counter = await mesh.nodes[0]!.agent('counter')
+    const self = { name: 'counter', peer: String(mesh.nodes[0]!.peerId) }
+    counter.receive('step', async (message, ctx) => {
+      if (message.data === 1) await counter.send(self, 2, { type: 'step' })
+      else await put(message, ctx)
+    })
+    await counter.send(self, 1, { type: 'step' })
+    await mesh.advance(1_000)
+    assert.deepEqual(await lettersOf(mesh, 0), ['ERR_CONFIG'])
+  })
+
+  test('has a copy on each node with coordinated: false', async (mesh) => {
+    const hosts = await pool(mesh, { receive: put, handle: { put }, coordinated: false })
+    for (const options of [{}, ONCE]) await hosts[0]!.send('counter', 1, { ...options, to: 'all' })
+    await hosts[0]!.request('counter', 1, { type: 'put' })
+    assert.deepEqual(await totalsOf(hosts), [1, 1])
   })
 
   test('is not confused with stateless, coordinated or placed agents', async (mesh) => {
-    const splits = [splitsOf(mesh, 0), splitsOf(mesh, 1)]
     const voters = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await Promise.all(mesh.nodes.map((node) => node.consensus('agents', { voters })))
     for (const i of [0, 1]) {
@@ -94,16 +105,16 @@ describe('an agent with local state', () => {
     const user = await mesh.nodes[2]!.agent('user')
     for (const name of ['stateless', 'coordinated', 'placed']) await user.send(name, 1, { to: 'all' })
     await mesh.nodes[2]!.placement.move('placed', voters[1]!, { group: groups[2]! })
-    for (const ofNode of splits) assert.deepEqual(await ofNode(), [])
+    await user.send('placed', 1)
   })
 })
 
-describe('an exactly-once commit to local state', () => {
+describe('a commit to local state', () => {
   const test = (title: string, work: (mesh: Mesh) => Promise<void>) =>
     it(title, () => withMesh({ nodes: 3, disks: true, controlPlane: { voters: [0] } }, work))
 
-  for (const by of ['message', 'handler'] as const) {
-    test(`is refused at once beside another host, if the ${by} asks for it`, async (mesh) => {
+  for (const by of ['message', 'handler', 'neither'] as const) {
+    test(`is refused at once beside another host, with exactly-once set by: ${by}`, async (mesh) => {
       let runs = 0
       const swallow: Receiver = async (message, ctx) => {
         runs++
@@ -122,13 +133,18 @@ describe('an exactly-once commit to local state', () => {
     })
   }
 
-  for (const kind of ['receive', 'handle'] as const) {
-    test(`fails the job of a ${kind} handler without a retry`, async (mesh) => {
+  for (const [kind, delivery] of [
+    ['receive', 'exactly-once'],
+    ['handle', 'exactly-once'],
+    ['receive', 'at-least-once'],
+    ['handle', 'at-least-once']
+  ] as const) {
+    test(`fails the ${delivery} job of a ${kind} handler without a retry`, async (mesh) => {
       let runs = 0
       const book: Receiver = (message, ctx) => ++runs && put(message, ctx)
       for (const i of [1, 2]) await mesh.nodes[i]!.agent('ledger', { [kind]: { book } })
       const till = await mesh.nodes[0]!.agent('till')
-      const { id } = await till.send('ledger', 1, { ...ONCE, durable: 'replicated' })
+      const { id } = await till.send('ledger', 1, { type: 'book', delivery, durable: 'replicated' })
       await assert.rejects(mesh.nodes[0]!.jobs.result('ledger', id), (error: MeshError) =>
         SPLIT.message.test(error.message)
       )

@@ -21,21 +21,4 @@ describe('warnings over real sockets', () => {
     assert.equal(level, 'warn')
     for (const part of [/"planner"/, /"coder"/, /Do not await/, /"concurrency"/]) assert.match(message, part)
   })
-
-  it('name an agent whose state splits and the remedy', async () => {
-    const { logger, entries } = recordingLogger()
-    await using mesh = await meshOf({ logger }, { logger })
-    const [old, next] = mesh.nodes
-    const counter = await old.agent('counter', {
-      receive: (_, ctx) => ctx.commit([{ type: 'put', key: 'n', value: 1 }])
-    })
-    await counter.send('counter', 1)
-    await next.agent('counter', { receive: () => {} })
-    await until('the warning', () => entries('state-split').length > 0)
-    assert.deepEqual(
-      entries('state-split').map(({ level }) => level),
-      ['warn']
-    )
-    assert.match(entries('state-split')[0]!.message, /"counter".*"coordinated" or "placed"/)
-  })
 })

@@ -139,7 +139,7 @@ describe('replicated jobs: commits', () => {
         await ctx.commit(put(id, true))
         if (index === runs[0]) throw new Error('broken')
       }
-      await kit.mesh.nodes[index]!.agent('half-broken', { receive: { work } })
+      await kit.mesh.nodes[index]!.agent('half-broken', { receive: { work }, coordinated: false })
     }
     await (await kit.front.send('half-broken', null, REPLICATED)).settled
     assert.deepEqual(runs, [runs[0], runs[0], runs[0], 9 - runs[0]!])

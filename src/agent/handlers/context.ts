@@ -45,8 +45,6 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   #adopter: Inbound | undefined
   /** An exactly-once job has a commit that is stored or in flight. */
   #hasCommitted = false
-  /** The handler was registered as exactly-once. */
-  isExactlyOnce = false
   settled = false
   /** The message was acknowledged or committed, and no aborted signal can have cut the handler short. */
   handled = false
@@ -239,8 +237,7 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
     this.inbound.job?.handlerActed()
     if (this.settled || this.#hasCommitted) throw settledAlready()
-    const isExactlyOnce = this.isExactlyOnce || this.message.guarantee?.mode === 'exactly-once'
-    const split = isExactlyOnce && changes?.length > 0 ? this.#host.state.splitError?.() : undefined
+    const split = splitErrorOf(this.#host, this.job, changes)
     if (split !== undefined) {
       this.refuse(split)
       throw split
@@ -413,6 +410,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
   }
 
   async #commit(changes: readonly StateChange[]): Promise<void> {
+    this.#failIfSplit(changes)
     const { transaction, locks } = this.#use
     try {
       const stored = transaction.commit(changes, undefined)
@@ -424,6 +422,13 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
     }
   }
 
+  #failIfSplit(changes: readonly StateChange[]): void {
+    const split = splitErrorOf(this.#host, this.call.job, changes)
+    if (split === undefined) return
+    this.call.fail(split)
+    throw split
+  }
+
   restart(): boolean {
     if (this.call.finished || this.call.streamed) return false
     this.#steps = undefined
@@ -432,13 +437,9 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
 
   async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
     if (job.isParked) await job.whenResumed()
+    this.#failIfSplit(changes)
     if (!job.commitsOnce) return this.#use.transaction.commitJob(job, changes, result)
     if (this.call.finished) throw settledAlready()
-    const split = changes?.length > 0 ? this.#host.state.splitError?.() : undefined
-    if (split !== undefined) {
-      this.call.fail(split)
-      throw split
-    }
     const { coordinator } = this.#host.state.stateBackend
     const guard: CommitGuard | undefined = coordinator && ((store) => this.#storeOnce(job, coordinator, store))
     try {
@@ -469,6 +470,18 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
   get #use(): StateUse {
     return (this.stateUse ??= new StateUse(this.#host, this, false))
   }
+}
+
+/**
+ * The error for a commit that would change one of several copies of the state. It also fails the item, so that a handler
+ * that catches it cannot report success. The replay of an undo writes nothing.
+ */
+function splitErrorOf(
+  { state }: ContextHost,
+  job: JobOutput | undefined,
+  changes: readonly StateChange[]
+): MeshError | undefined {
+  return changes?.length > 0 && !job?.isOnlyReplayed ? state.splitError?.() : undefined
 }
 
 /** Call when the handler asks to end its attempt. That wakes a parked job, and does not count in the replay of an undo. */

@@ -29,7 +29,6 @@ export function exactlyOnce(handler: Receiver, host: ExactlyOnceHost): Runner {
   return async (_message, context) => {
     // The handler may commit synchronously. Let the queue install its `committed` callback first.
     await undefined
-    context.isExactlyOnce = true
     const locks = keyLocksOf(host, context)
     try {
       if (coordinator === undefined) await repeat(handler, host, context, locks)

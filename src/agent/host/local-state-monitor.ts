@@ -1,31 +1,25 @@
 /** Guards the agents whose state is local to this node although another node hosts them too. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import type { AbsentHosts } from '../../routing/absent-hosts.ts'
 import type { Router } from '../../routing/core/router.ts'
 import { ANY_INSTANCE } from '../../routing/core/target-group.ts'
-import type { AgentEvent } from '../events.ts'
 import type { AgentStateStore } from '../state/state.ts'
-
-const MAX_REPORTED = 16_384
 
 export interface LocalStateMonitorComponents {
   readonly self: string
   readonly router: Pick<Router, 'group'>
   readonly absent: Pick<AbsentHosts, 'isEmpty' | 'lost'>
-  emit(event: AgentEvent): void
 }
 
 /**
- * While an agent has another host, its exactly-once commits to local state are refused. Other uses promise no single
- * copy, and raise `state-split` once. An agent with `coordinated: false` has asked for a copy on each node.
+ * While an agent has another host, changes to its local state are refused, unless it has asked for a copy on each node
+ * with `coordinated: false`. The monitor also tracks which agents use local state, because their jobs stay with their keys.
  */
 export class LocalStateMonitor {
   readonly #components: LocalStateMonitorComponents
   /** The open agents that are neither coordinated nor placed. */
-  readonly #agents = new Map<string, { instances: number; usesState: boolean; isPerNode: boolean }>()
-  readonly #reported = new BoundedSet<string>(MAX_REPORTED)
+  readonly #agents = new Map<string, { instances: number; usesState: boolean }>()
   /** A draining node is no host, so its last handlers may commit beside its successor. */
   isDraining = false
 
@@ -37,13 +31,12 @@ export class LocalStateMonitor {
   watch(name: string, state: AgentStateStore, isPerNode: boolean): () => void {
     const { stateBackend } = state
     if (!stateBackend.ordered) return () => {}
-    const agent = this.#agents.get(name) ?? { instances: 0, usesState: false, isPerNode }
+    const agent = this.#agents.get(name) ?? { instances: 0, usesState: false }
     this.#agents.set(name, agent)
     agent.instances++
     const used = (): void => {
       state.onUse = undefined
       agent.usesState = true
-      this.check(name)
     }
     state.onUse = used
     if (!isPerNode) state.splitError = () => this.#splitError(name)
@@ -63,21 +56,11 @@ export class LocalStateMonitor {
     return this.#agents.get(name)?.usesState === true
   }
 
-  /** Call when an instance of the agent has come up on any node. */
-  check(name: string): void {
-    const agent = this.#agents.get(name)
-    if (!agent?.usesState || agent.isPerNode || this.#reported.has(name)) return
-    const peer = this.#otherHost(name)
-    if (peer === undefined) return
-    this.#reported.add(name)
-    this.#components.emit({ kind: 'state-split', agent: name, peer })
-  }
-
   #splitError(agent: string): MeshError | undefined {
     const peer = this.#otherHost(agent)
     if (peer === undefined) return undefined
     const message =
-      `Agent "${agent}" cannot commit exactly once to state that is local to its node, because ${peer} hosts it too. ` +
+      `Agent "${agent}" cannot change state that is local to its node, because ${peer} hosts it too. ` +
       'Register it with coordinated: true on every host to share the state, or with coordinated: false for one copy per node.'
     return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent, peer } })
   }
