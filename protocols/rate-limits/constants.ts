@@ -30,6 +30,8 @@ export const RETRY = 500
  * this cap, killing and replacing n nodes in turn would leave their replacements with 1/n of the limit.
  */
 export const MAX_RESERVED = 0.5
+/** The most failed nodes that an entry lists. In a full view, their shares add up to `MAX_RESERVED`. */
+export const MAX_WITHHELD = 256
 
 /** Frame kinds. None consumes credit. */
 export const Kind = {

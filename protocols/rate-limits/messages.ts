@@ -1,7 +1,7 @@
 /** Messages of shared rate limits. */
 
 import * as f from '../envelope/control/fields.ts'
-import { MAX_DEPARTED, MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
+import { MAX_DEPARTED, MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_TOKENS, MAX_WITHHELD } from './constants.ts'
 
 const id = f.name(MAX_ID_BYTES)
 const key = f.text(MAX_KEY_BYTES)
@@ -81,14 +81,29 @@ const QUOTA = { capacity: f.integer(1, MAX_TOKENS), refillRate: f.number(Number.
 /** The parameters of a limit's buckets. */
 export type Quota = f.Shape<typeof QUOTA>
 
+/** The shares of failed participants that were alive at the same time. */
+export const RESERVATION = f.list(
+  f.map({
+    /** The hash of the participant's PeerId. */
+    node: f.count,
+    mark: f.count,
+    share: f.number(0, 1),
+    /** When the share is free again, in ms since the Unix epoch. */
+    until: f.count
+  }),
+  MAX_WITHHELD
+)
+
+export type Reservation = f.Infer<typeof RESERVATION>
+
 export const ENTRY = f.map({
   ...QUOTA,
   /** Changes each time the node creates the limit. */
   life: f.count,
   /** Since when the node has taken part without losing the mesh, in ms since the Unix epoch. */
   since: f.count,
-  /** The fraction of the limit that the node keeps unused for failed participants. */
-  reserved: f.optional(f.number(0, MAX_RESERVED)),
+  /** The shares that the node keeps unused for failed participants. */
+  reserved: f.optional(RESERVATION),
   /** True once the node has the limit's buckets, from its disk or from the mesh, or has founded the limit. */
   informed: f.optional(f.flag),
   /** True if the node stores the buckets. */

@@ -12,7 +12,7 @@ import type { Membership } from '../membership/types.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
 import { fillTimeOf, refillTimeOf } from './core/quotas.ts'
-import type { StoredBuckets } from './stored-buckets.ts'
+import type { Limit, StoredBuckets } from './stored-buckets.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimiterComponents {
@@ -94,7 +94,7 @@ export class RateLimiter {
     const declared = { capacity, refillRate, burst }
     this.#entry = { ...declared, life, since: life, durable: components.stored.isDurable || undefined }
     const options = { self: membership.self.peer, life, id, definition: declared, ...BOUNDS }
-    this.#machine = new LeaseBucket(options, clock.monotonic())
+    this.#machine = new LeaseBucket({ ...options, wallTime: () => clock.now() }, clock.monotonic())
     this.#wakeup = new Wakeup(
       clock,
       () => this.#machine.wakeAt,
@@ -110,6 +110,10 @@ export class RateLimiter {
   /** Whether another node may have newer buckets. Storing the table now would make it look like the newest. */
   get #mayBeOutdated(): boolean {
     return this.definition.distributed && !this.#hasSettled && !this.#machine.table.isInformed
+  }
+
+  get #asStored(): Limit {
+    return { ...this.definition, reserved: this.#entry.reserved ?? [] }
   }
 
   get #hasNewestBuckets(): boolean {
@@ -165,7 +169,7 @@ export class RateLimiter {
   }
 
   async #restore(): Promise<void> {
-    for await (const page of this.#components.stored.read(this.definition.id)) this.handle({ kind: 'restore', ...page })
+    for await (const page of this.#components.stored.read(this.definition)) this.handle({ kind: 'restore', ...page })
   }
 
   /** Once every live member has this node's entry, the node also has the entries of all earlier participants. */
@@ -317,7 +321,7 @@ export class RateLimiter {
     const changed = table.changed!
     const keys = [...changed]
     changed.clear()
-    await this.#components.stored.update(this.definition, table, keys).catch(() => {
+    await this.#components.stored.update(this.#asStored, table, keys).catch(() => {
       for (const key of keys) changed.add(key)
     })
     this.#storeTimer = undefined
@@ -337,7 +341,10 @@ export class RateLimiter {
         this.#take(effect.ticket)?.reject(new MeshError('ERR_QUEUE_FULL', `Rate limit "${id}" ${FULL[effect.of]}`))
         break
       case 'announce':
-        this.#announce({ reserved: effect.reserved })
+        this.#entry = { ...this.#entry, reserved: effect.reserved.length > 0 ? effect.reserved : undefined }
+        if (this.isShared) this.#announce()
+        // Each record of buckets carries the reservation.
+        this.#machine.table.changed?.add('')
         break
       case 'quota':
         this.#components.emit({ kind: 'rate-limit-changed', id, ...effect.quota })
@@ -405,7 +412,7 @@ export class RateLimiter {
   /** Stores the buckets of a closed limit, once. Never rejects. */
   save(): Promise<void> | undefined {
     if (!this.#isRestored || this.#mayBeOutdated) return undefined
-    this.#saving ??= this.#components.stored.write(this.definition, this.#machine.table).catch(() => {
+    this.#saving ??= this.#components.stored.write(this.#asStored, this.#machine.table).catch(() => {
       this.#hasSaveFailed = true
     })
     return this.#saving

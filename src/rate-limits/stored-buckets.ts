@@ -2,7 +2,7 @@
 
 import { codecOf } from '../../protocols/envelope/control/field-codecs.ts'
 import * as f from '../../protocols/envelope/control/fields.ts'
-import type { Bucket, Quota } from '../../protocols/rate-limits/messages.ts'
+import { type Bucket, type Quota, RESERVATION, type Reservation } from '../../protocols/rate-limits/messages.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Store } from '../storage/types.ts'
 import { fillTimeOf } from './core/quotas.ts'
@@ -24,6 +24,7 @@ export const BUCKETS_RECORD = codecOf(
     format: f.oneOf([FORMAT]),
     savedAt: f.count,
     rest: f.number(0),
+    reserved: RESERVATION,
     buckets: f.list(f.tuple(f.string, f.number(0)))
   })
 )
@@ -31,13 +32,16 @@ export const BUCKETS_RECORD = codecOf(
 export interface Restored {
   buckets: readonly Bucket[]
   rest: number
+  /** Empty unless this is the latest record of a distributed limit. */
+  reserved: Reservation
   /** The time since the buckets were stored, in ms. */
   age: number
 }
 
-interface Limit {
+export interface Limit {
   readonly id: string
   readonly distributed: boolean
+  readonly reserved: Reservation
 }
 
 interface Table {
@@ -72,12 +76,14 @@ export class StoredBuckets {
   }
 
   /** Throws `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_MALFORMED`. */
-  async *read(id: string): AsyncIterable<Restored> {
+  async *read({ id, distributed }: Omit<Limit, 'reserved'>): AsyncIterable<Restored> {
+    const latest = distributed ? this.savedAt(id) : undefined
     for (const key of this.#list().get(id) ?? []) {
       const bytes = await this.#store().get(key)
       if (bytes === undefined) continue
-      const { savedAt, rest, buckets } = BUCKETS_RECORD.decode(bytes)
-      yield { buckets, rest, age: Math.max(0, this.#clock.now() - savedAt) }
+      const { savedAt, rest, reserved, buckets } = BUCKETS_RECORD.decode(bytes)
+      const age = Math.max(0, this.#clock.now() - savedAt)
+      yield { buckets, rest, reserved: savedAt === latest ? reserved : [], age }
     }
   }
 
@@ -134,7 +140,7 @@ export class StoredBuckets {
   }
 
   async #add(
-    { id, distributed }: Limit,
+    { id, distributed, reserved }: Limit,
     { quota, rest }: Table,
     all: readonly Bucket[],
     replaced: readonly string[]
@@ -144,13 +150,14 @@ export class StoredBuckets {
     const savedAt = Math.floor(this.#clock.now())
     const writes: Promise<void>[] = []
     const keys = records.get(id) ?? []
-    for (let at = 0; at < all.length; at += BUCKETS_PER_RECORD) {
+    for (let at = 0; at < all.length || (at === 0 && reserved.length > 0); at += BUCKETS_PER_RECORD) {
       const buckets = all.slice(at, at + BUCKETS_PER_RECORD)
       const expiry = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(savedAt + fillTimeOf(quota)))
       const key = `${PREFIX}${id}/${expiry}.${savedAt}.${this.#page++}${distributed ? SHARED : ''}`
       records.set(id, keys)
       keys.push(key)
-      writes.push(store.write([{ key, value: BUCKETS_RECORD.encode({ format: FORMAT, savedAt, rest, buckets }) }]))
+      const value = BUCKETS_RECORD.encode({ format: FORMAT, savedAt, rest, reserved, buckets })
+      writes.push(store.write([{ key, value }]))
     }
     // The store fails this write if an earlier one fails, so the old records go only once the new ones are safe.
     if (replaced.length > 0) writes.push(store.write(replaced.map((key) => ({ key, value: undefined }))))

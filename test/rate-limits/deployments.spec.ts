@@ -278,7 +278,7 @@ describe('a laptop that sleeps through a deployment', () => {
     }
   }
 
-  it('grants nothing twice, although the new hosts do not withhold its share', async () => {
+  it('keeps its share withheld until it wakes', async () => {
     await using hosts = new Hosts('laptop')
     for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)
     await sleepThrough(hosts, [], 0, async () => {
@@ -287,8 +287,9 @@ describe('a laptop that sleeps through a deployment', () => {
         await hosts.stop(host)
         await hosts.start(host)
       }
-      assert.equal(await hosts.take('cloud', 'bob'), 30)
+      assert.equal(await hosts.take('cloud', 'bob'), 20)
     })
+    assert.equal(await hosts.take('cloud', 'eve'), 30)
     // Ann's two tokens have cost three, at two of three shares.
     assert.deepEqual([await hosts.take('laptop', 'ann'), await hosts.take('laptop', 'bob')], [27, 0])
   })
@@ -303,4 +304,54 @@ describe('a laptop that sleeps through a deployment', () => {
     })
     assert.equal(await hosts.take('laptop', 'bob'), 20)
   })
+})
+
+describe('a deployment during a partition', () => {
+  const HOURLY = { capacity: 3_000, refillRate: 3_000 / 3_600, distributed: true }
+
+  for (const [how, disks, groups] of [
+    ['in turn without disks', [], [['office'], ['cloud']]],
+    ['at once with disks', ['cloud', 'office'], [['cloud', 'office']]]
+  ] as const) {
+    it(`does not grant the share of the other side again, if the hosts restart ${how}`, async () => {
+      await using hosts = new Hosts(...disks)
+      await hosts.start('cloud', null)
+      for (const host of ['laptop', 'office']) await hosts.start(host, HOURLY)
+      await hosts.run(hosts.node('cloud').rateLimits.create(ID, HOURLY).ready)
+      await hosts.advance(5_000)
+      const cut = (host: string): void => hosts.world.cut(hosts.label('laptop'), hosts.label(host))
+      const grants = async (host: string, tokens: number): Promise<boolean> =>
+        (await hosts.run(hosts.node(host).rateLimits.acquire(ID, tokens))).granted
+      for (const host of ['cloud', 'office']) cut(host)
+      // The laptop is the owner, and goes on alone before it notices that it has lost the mesh.
+      assert.ok(await grants('laptop', 1_000))
+      await hosts.advance(15_000)
+      hosts.world.pause(hosts.label('laptop'))
+      for (const group of groups) {
+        await hosts.stop(...group)
+        for (const host of group) await hosts.start(host, null)
+        await hosts.run(Promise.all(group.map((host) => hosts.node(host).rateLimits.create(ID, HOURLY).ready)))
+      }
+      assert.deepEqual([await grants('cloud', 2_000), await grants('office', 100)], [true, false])
+    })
+  }
+})
+
+describe('a daily quota on a bad network', () => {
+  for (const taker of ['cloud', 'office']) {
+    it(`loses no tokens of the ${taker} host when connections break during grants`, async () => {
+      await using hosts = new Hosts()
+      for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)
+      const { rateLimits } = hosts.node(taker)
+      let granted = 0
+      for (let delay = 0; delay < 120; delay += 4) {
+        const acquired = rateLimits.acquire(ID, 1, { key: 'ann' })
+        await hosts.advance(delay)
+        hosts.world.forgetConnections(hosts.label('office'))
+        granted += Number((await hosts.run(acquired)).granted)
+        await hosts.advance(3_000)
+      }
+      assert.equal(granted, 30)
+    })
+  }
 })

@@ -49,11 +49,11 @@ describe('rate limits shared between processes', () => {
     assert.equal(await remaining(old, 'ada', 12), 18)
     await host.kill()
     assert.deepEqual([await remaining(old, 'ada'), await remaining(old, 'bob')], [8, 14])
-    // A node that never knew the killed one as a participant withholds nothing for it.
+    // A node that never knew the killed one as a participant inherits its reservation.
     await until('the seed to drop the killed node', () => seed.peers().length === 1)
     await share(seed, limits)
     await old.stop()
-    assert.deepEqual([await remaining(seed, 'ada', 30), await remaining(seed, 'bob', 30)], [16, 28])
+    assert.deepEqual([await remaining(seed, 'ada', 30), await remaining(seed, 'bob', 30)], [8, 14])
     await assert.rejects(seed.stop(), { code: 'ERR_ABANDONED', details: { rateLimitKeys: 2 } })
   })
 

@@ -151,10 +151,10 @@ describe('a stored rate limit', () => {
     for (let i = 0; i < 2_000; i++) {
       const key = `user-${(i * i) % 401}`
       table.take(key, 1, 1)
-      await stored.update({ id: ID, distributed: true }, table, [key])
+      await stored.update({ id: ID, distributed: true, reserved: [] }, table, [key])
       assert.ok(store.keys('rate-limits/').length <= 2 * (table.size / 16 + 1))
     }
-    for await (const { buckets, rest, age } of open().read(ID)) {
+    for await (const { buckets, rest, age } of open().read({ id: ID, distributed: true })) {
       assert.ok(buckets.length <= 17)
       restored.restore(buckets, rest, age)
     }

@@ -172,7 +172,15 @@ export const members: readonly Target[] = [
     name: 'stored rate-limit buckets',
     read: BUCKETS_RECORD.decode,
     write: BUCKETS_RECORD.encode,
-    values: [{ format: 1, savedAt: 5, rest: 0, buckets: [['echo', 1.5]] }]
+    values: [
+      {
+        format: 1,
+        savedAt: 5,
+        rest: 0,
+        reserved: [{ node: 1, mark: 2, share: 0.25, until: 7 }],
+        buckets: [['echo', 1.5]]
+      }
+    ]
   }),
   target({
     name: 'rate-limits',

@@ -4,7 +4,7 @@ import type { Bucket, Quota } from '../../../protocols/rate-limits/messages.ts'
 import { sizeOf } from './quotas.ts'
 
 /** Tolerance for floating-point error, in tokens. */
-const ROUNDING = 1e-6
+export const ROUNDING = 1e-6
 /** Buckets examined for each new key. More than one, so that full buckets go faster than new ones come. */
 const SWEEP_STEPS = 3
 

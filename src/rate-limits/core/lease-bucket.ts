@@ -1,12 +1,13 @@
-import type { Bucket } from '../../../protocols/rate-limits/messages.ts'
+import type { Bucket, Reservation } from '../../../protocols/rate-limits/messages.ts'
 import type { Machine, Sink } from '../../base/core/machine.ts'
 import { BucketTable } from './bucket-table.ts'
 import type { LeaseBucketOptions, LeaseEffect, LeaseInput } from './lease-types.ts'
 import { LimitOwner } from './limit-owner.ts'
-import { LimitParticipants, NOTICE_MS } from './limit-participants.ts'
+import { LimitParticipants } from './limit-participants.ts'
 import { LimitSharer } from './limit-sharer.ts'
 import { LocalRequests } from './local-requests.ts'
 import { isSameQuota, sizeOf } from './quotas.ts'
+import { NOTICE_MS } from './reservation.ts'
 import type { LimitState } from './role.ts'
 
 /**
@@ -25,7 +26,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   #role: LimitOwner | LimitSharer
   /** The id of the latest session. It starts from the time of creation, so that an earlier run's ids do not recur. */
   #session: number
-  #reserved = 0
+  #reserved: Reservation
   /** When a participant with a disk last received changed buckets, in monotonic ms. */
   #copiedAt = Number.NEGATIVE_INFINITY
   /** When the next `tick` is due, in monotonic ms. It may be early but never late. */
@@ -42,6 +43,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     this.#role = new LimitOwner(this.#state)
     this.#requests = new LocalRequests(options, (ask) => this.#role.ask(ask))
     this.#session = life * 1_000
+    this.#reserved = participants.reservation
   }
 
   /** Whether requests get true answers. */
@@ -75,7 +77,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   handle(input: LeaseInput, now: number, sink: Sink<LeaseEffect>): void {
     const { table, participants } = this.#state
     table.advance(now)
-    const hasForgotten = participants.forget(now)
+    const hasForgotten = participants.advance(now)
     const hasChanged = this.#apply(input, now, sink)
     this.#follow(hasChanged || hasForgotten, now, sink)
     if (this.#requests.sweepAt <= now) this.#requests.sweep(now, sink)
@@ -98,6 +100,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
         return false
       case 'restore':
         state.table.restore(input.buckets, input.rest, input.age)
+        participants.restore(input.reserved)
         return false
       case 'settle':
         state.isSettled = true
@@ -159,12 +162,12 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   /** Follows a change of the quota, the owner or the session. */
   #follow(hasChanged: boolean, now: number, sink: Sink<LeaseEffect>): void {
     const { self, table, participants } = this.#state
-    const { quota, owner, reserved } = participants
+    const { quota, owner, reservation: reserved } = participants
     if (!isSameQuota(quota, table.quota)) {
       table.redefine(quota)
       sink.push({ kind: 'quota', quota })
     }
-    if (reserved !== this.#reserved) sink.push({ kind: 'announce', reserved: reserved || undefined })
+    if (reserved !== this.#reserved) sink.push({ kind: 'announce', reserved })
     this.#reserved = reserved
     this.#requests.prefetches = !participants.isAlone
     const role = this.#role

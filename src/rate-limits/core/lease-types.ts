@@ -1,6 +1,6 @@
 /** Options, inputs and effects of the rate-limit state machine. */
 
-import type { Bucket, Quota, RateMessage } from '../../../protocols/rate-limits/messages.ts'
+import type { Bucket, Quota, RateMessage, Reservation } from '../../../protocols/rate-limits/messages.ts'
 import type { RateDefinition } from '../../base/core/flow/token-bucket.ts'
 import type { Request } from './token-demand.ts'
 
@@ -18,6 +18,8 @@ export interface LeaseBucketOptions {
   waitingPerKey: number
   /** The least time for which a failed node keeps its share because it may only be partitioned, in ms. */
   forgetAfter: number
+  /** The time in ms since the Unix epoch. Reservations expire by it, so that passing one on does not extend it. */
+  wallTime: () => number
 }
 
 /** What another node announces about its part in the limit. `RateEntry` describes the fields. */
@@ -26,7 +28,7 @@ export interface Participation {
   since: number
   /** The quota that it declares. Default: this node's. */
   quota?: Quota | undefined
-  reserved?: number | undefined
+  reserved?: Reservation | undefined
   durable?: boolean | undefined
   stopping?: boolean | undefined
 }
@@ -36,7 +38,7 @@ export type LeaseInput =
   | ({ kind: 'acquire' } & Request)
   | { kind: 'cancel'; ticket: number; key: string }
   /** Adds buckets that were stored `age` ms ago. `rest` is the bucket of all other keys. */
-  | { kind: 'restore'; buckets: readonly Bucket[]; rest: number; age: number }
+  | { kind: 'restore'; buckets: readonly Bucket[]; rest: number; age: number; reserved: Reservation }
   /** This node may use its share: its stored buckets are restored, and all live members know that it takes part. */
   | { kind: 'settle' }
   /** This node has lost or regained the mesh, which resets its seniority. It grants nothing until it settles. */
@@ -56,7 +58,7 @@ export type LeaseEffect =
   /** The request exceeds the limit on waiting requests or on keys. */
   | { kind: 'full'; ticket: number; of: 'waiting' | 'keys' }
   /** The reservation that this node announces has changed. */
-  | { kind: 'announce'; reserved: number | undefined }
+  | { kind: 'announce'; reserved: Reservation }
   /** The lowest declared quota has changed. */
   | { kind: 'quota'; quota: Quota }
   /** `count` more requests have been waiting for some seconds because they exceed `reach`. */

@@ -1,23 +1,14 @@
 /** The role of the participant that decides on a rate limit's tokens. */
 
 import { RETRY } from '../../../protocols/rate-limits/constants.ts'
-import type { Ask, Grant, RateMessage, Report } from '../../../protocols/rate-limits/messages.ts'
+import type { Ask, RateMessage, Report } from '../../../protocols/rate-limits/messages.ts'
 import type { Sink } from '../../base/core/machine.ts'
+import { ROUNDING } from './bucket-table.ts'
 import type { LeaseEffect } from './lease-types.ts'
 import { patienceOf, sizeOf, termOf } from './quotas.ts'
-import { Replica } from './replica.ts'
+import { type PaidGrant, Replica } from './replica.ts'
 import type { LimitState, Role } from './role.ts'
 import { type Answer, TokenRequests } from './token-requests.ts'
-
-/** A grant whose debit some participant has yet to apply. */
-interface Held {
-  readonly to: string
-  readonly grant: Grant
-  debit: number
-  /** The share at which its tokens were paid for, and the number of nodes that make it up. */
-  share: number
-  holders: number
-}
 
 /** A live participant without a session. */
 interface Absent {
@@ -34,17 +25,21 @@ interface Absent {
  * time, so several owners can safely coexist.
  *
  * While a live participant has yet to be merged, the owner waits for it, because a smaller share costs the keys more.
+ * A lost connection therefore costs no tokens.
  */
 export class LimitOwner implements Role {
   readonly #state: LimitState
   readonly #requests: TokenRequests
   readonly #replicas = new Map<string, Replica>()
   readonly #absent = new Map<string, Absent>()
-  /** In the order of their debits. */
-  #held: Held[] = []
+  /** The grants whose debit some participant has yet to apply, oldest first. */
+  #held: PaidGrant[] = []
+  /** The grants that may have been lost with a session. They answer the repeated asks, so that none is paid for twice. */
+  readonly #unconfirmed = new Map<string, PaidGrant>()
   #debits = 0
   #share = 1
-  #holders = 1
+  /** Whether a held grant may have been paid for at a larger share than the present one. */
+  #isUnderpaid = false
   #now = 0
   /** When this node last ran much later than it was due. Its own stall is not the silence of a participant. */
   #resumedAt = Number.NEGATIVE_INFINITY
@@ -81,7 +76,7 @@ export class LimitOwner implements Role {
   review(now: number): void {
     const { participants } = this.#state
     for (const peer of this.#absent.keys()) if (!participants.has(peer)) this.#absent.delete(peer)
-    for (const peer of this.#replicas.keys()) if (!participants.has(peer)) this.#drop(peer, participants.isLost(peer))
+    for (const peer of this.#replicas.keys()) if (!participants.has(peer)) this.#drop(peer)
     const silentAt = now + patienceOf(participants.quota)
     for (const peer of participants.others())
       if (!this.#replicas.has(peer) && !this.#absent.has(peer)) this.#absent.set(peer, { silentAt, resetAt: now })
@@ -93,9 +88,8 @@ export class LimitOwner implements Role {
     if (message.seq === 1 && message.session !== this.#replicas.get(from)?.session.id) {
       const former = this.#replicas.get(from)
       const isLate = former === undefined ? this.#absent.get(from)!.silentAt <= now : former.isLate && !former.isMerged
-      // Dropping can add debits, which the new session must not wait for.
-      this.#drop(from, true)
-      const opened = new Replica(message.session, this.#debits, now)
+      this.#drop(from)
+      const opened = new Replica(message.session, this.#state.participants.get(from)!.life, this.#debits, now)
       opened.isLate = isLate && this.#state.table.isInformed
       this.#absent.delete(from)
       this.#replicas.set(from, opened)
@@ -110,7 +104,6 @@ export class LimitOwner implements Role {
     const { table, participants, options, merge } = this.#state
     replica.heardAt = now
     replica.offset = report.clock - now
-    if (replica.isSettled && !report.settled && replica.isMerged) this.#reprice()
     replica.isSettled = report.settled
     participants.learn(report.departed)
     if (merge(report.buckets)) this.#hasNews = true
@@ -123,8 +116,11 @@ export class LimitOwner implements Role {
       replica.isMerged = true
       if (table.isInformed) this.#copyTo(this.#hasNews ? this.#replicas.values() : [replica])
       this.#hasNews = false
+      // The earlier debits may have been lost with the participant's last session.
+      for (const held of this.#held) held.debit = this.#debit(held.grant.key)
     }
     for (const ask of report.asks) {
+      if (this.#unconfirmed.size > 0 && this.#regrant(askId(from, participants.get(from)!, ask), now)) continue
       if (this.#requests.size < 2 * options.waiting || ask.needs.length === 0) this.#requests.add(from, ask)
       else this.#answer(from, ask, 0, undefined)
     }
@@ -135,12 +131,11 @@ export class LimitOwner implements Role {
   }
 
   #endSession(peer: string, silentAt: number, now: number): void {
-    this.#drop(peer, true)
+    this.#drop(peer)
     this.#absent.set(peer, { silentAt, resetAt: now })
   }
 
-  /** `keepsShare` is false if the participant has left, so that its share passes to the others. */
-  #drop(peer: string, keepsShare: boolean): void {
+  #drop(peer: string): void {
     const replica = this.#replicas.get(peer)
     if (replica === undefined) return
     this.#replicas.delete(peer)
@@ -149,28 +144,32 @@ export class LimitOwner implements Role {
       this.#hasNews = false
     }
     this.#requests.review(peer)
+    for (const [id, { grant }] of this.#unconfirmed) if (grant.until <= this.#now) this.#unconfirmed.delete(id)
+    for (const paid of [...replica.unconfirmed(), ...this.#held.filter(({ to }) => to === peer)])
+      if (paid.grant.tokens > 0) this.#unconfirmed.set(askId(peer, replica, paid.grant), paid)
     this.#held = this.#held.filter(({ to }) => to !== peer)
-    if (!replica.isMerged || !replica.isSettled) return
-    if (keepsShare) this.#reprice()
-    else for (const held of this.#held) held.holders = Math.max(1, held.holders - 1)
   }
 
-  /** One share no longer backs the held grants. They take the difference from their buckets, or shrink. */
-  #reprice(): void {
+  /** A participant repeats an ask only if it has not received the grant. Returns false if no valid grant answers it. */
+  #regrant(id: string, now: number): boolean {
+    const paid = this.#unconfirmed.get(id)
+    this.#unconfirmed.delete(id)
+    if (paid === undefined || paid.grant.until <= now) return false
+    this.#held.push({ ...paid, debit: this.#debit(paid.grant.key) })
+    this.#isUnderpaid = true
+    return true
+  }
+
+  /** The grant is backed by a smaller share than it was paid for at. It takes the difference from its bucket, or shrinks. */
+  #reprice(held: PaidGrant): void {
     const { table } = this.#state
-    for (const held of this.#held) {
-      const { grant, holders } = held
-      if (holders > 1) {
-        held.holders--
-        held.share *= held.holders / holders
-        const unpaid = grant.tokens / holders
-        if (table.used(grant.key) + unpaid / held.share <= sizeOf(table.quota))
-          table.take(grant.key, unpaid, held.share)
-        else grant.tokens = Math.floor(grant.tokens - unpaid)
-        grant.remaining = table.available(grant.key, held.share)
-      }
-      held.debit = this.#debit(grant.key)
-    }
+    const { grant } = held
+    const unpaid = grant.tokens * (1 - this.#share / held.share)
+    held.share = this.#share
+    if (table.used(grant.key) + unpaid / held.share <= sizeOf(table.quota)) table.take(grant.key, unpaid, held.share)
+    else grant.tokens = Math.floor(grant.tokens - unpaid + ROUNDING)
+    grant.remaining = table.available(grant.key, held.share)
+    held.debit = this.#debit(grant.key)
   }
 
   #debit(key: string): number {
@@ -180,14 +179,16 @@ export class LimitOwner implements Role {
 
   readonly #answer: Answer = (to, { key, number }, tokens, remaining) => {
     const grant = { key, number, tokens, until: this.#now + termOf(this.#state.table.quota), remaining }
-    if (tokens === 0 || this.#replicas.size === 0) this.#deliver(to, grant)
-    else this.#held.push({ to, grant, debit: this.#debit(key), share: this.#share, holders: this.#holders })
+    const isHeld = tokens > 0 && this.#replicas.size > 0
+    const paid = { to, grant, debit: isHeld ? this.#debit(key) : 0, share: this.#share }
+    if (isHeld) this.#held.push(paid)
+    else this.#deliver(paid)
   }
 
-  #deliver(to: string, grant: Grant): void {
-    const replica = this.#replicas.get(to)
-    if (replica === undefined) this.#state.grants.push(grant)
-    else replica.grants.push({ ...grant, until: grant.until + replica.offset })
+  #deliver(paid: PaidGrant): void {
+    const replica = this.#replicas.get(paid.to)
+    if (replica === undefined) this.#state.grants.push(paid.grant)
+    else replica.grants.push(paid)
   }
 
   step(now: number): void {
@@ -195,7 +196,8 @@ export class LimitOwner implements Role {
     this.#now = now
     if (now - this.wakeAt > RETRY) this.#resumedAt = now
     for (const [peer, replica] of this.#replicas) if (this.#silentAt(replica) <= now) this.#endSession(peer, now, now)
-    const isComplete = this.#state.isSettled && this.#measureShare()
+    const isMeasured = (this.#state.isSettled || this.#held.length > 0) && this.#measureShare()
+    const isComplete = isMeasured && this.#state.isSettled
     // A participant that is silent may hold the history.
     if (isComplete && !table.isInformed && this.#absent.size === 0) {
       table.found()
@@ -203,7 +205,7 @@ export class LimitOwner implements Role {
     }
     this.#isServing = isComplete && table.isInformed && !this.#state.isLeaving
     if (this.#isServing) this.#requests.serve(this.#share, now, this.#answer)
-    if (this.#held.length > 0) this.#release()
+    if (isMeasured && this.#held.length > 0) this.#release()
   }
 
   #silentAt({ waitingSince }: Replica): number {
@@ -229,16 +231,18 @@ export class LimitOwner implements Role {
     }
     const share = Math.min(1, holders / parts)
     if (share !== this.#share) this.#requests.review()
+    this.#isUnderpaid ||= share < this.#share
     this.#share = share
-    this.#holders = holders
     this.reach = this.#state.table.reach(share)
     return true
   }
 
   #release(): void {
+    if (this.#isUnderpaid) for (const held of this.#held) if (held.share > this.#share) this.#reprice(held)
+    this.#isUnderpaid = false
     const merged = [...this.#replicas.values()].filter(({ isMerged }) => isMerged)
     const count = this.#held.findIndex(({ debit }) => merged.some((replica) => !replica.hasApplied(debit)))
-    for (const { to, grant } of this.#held.splice(0, count < 0 ? this.#held.length : count)) this.#deliver(to, grant)
+    for (const held of this.#held.splice(0, count < 0 ? this.#held.length : count)) this.#deliver(held)
   }
 
   flush(now: number, sink: Sink<LeaseEffect>): void {
@@ -261,4 +265,9 @@ export class LimitOwner implements Role {
     }
     this.wakeAt = wakeAt
   }
+}
+
+/** A participant numbers its asks from 1 in each life. */
+function askId(peer: string, { life }: Pick<Replica, 'life'>, { number }: Pick<Ask, 'number'>): string {
+  return `${peer}/${life}/${number}`
 }

@@ -1,16 +1,17 @@
 /** Tracks the participants of a distributed rate limit, and derives its owner, its quota and the size of each share. */
 
-import { MAX_DEPARTED, MAX_RESERVED } from '../../../protocols/rate-limits/constants.ts'
-import type { Quota } from '../../../protocols/rate-limits/messages.ts'
-import { memberHash } from '../../base/core/hash.ts'
+import { MAX_ABSENCE_MS } from '../../../protocols/overlay/stored-copies.ts'
+import { MAX_DEPARTED, MAX_RESERVED, MAX_WITHHELD } from '../../../protocols/rate-limits/constants.ts'
+import type { Quota, Reservation } from '../../../protocols/rate-limits/messages.ts'
+import { hashText, memberHash } from '../../base/core/hash.ts'
 import type { LeaseBucketOptions, Participation } from './lease-types.ts'
 import { fillTimeOf, lowerQuota } from './quotas.ts'
-
-/** A node notices within this time that a peer has failed, or that it has lost the mesh and must stop granting. */
-export const NOTICE_MS = 60_000
+import { largerOf, NOTICE_MS, peakOf, shareOf } from './reservation.ts'
 
 interface Sharer extends Participation {
   quota: Quota
+  /** Hash of the peer ID. */
+  node: number
   /** Hash of the peer ID and incarnation. */
   mark: number
   /** The sequence number of its arrival. A node that returns while it still counts keeps the number. */
@@ -26,6 +27,8 @@ interface LostSharer extends Sharer {
   share: number
   /** When it was declared dead, and when it stops counting, in monotonic ms. */
   lostAt: number
+  forgetAt: number
+  /** When the nodes that inherit its share free it, in ms since the Unix epoch. */
   until: number
   /** The number of this node's absence, if that may be the only reason for the loss. */
   missedIn?: number
@@ -38,6 +41,9 @@ interface LostSharer extends Sharer {
  * Invariant: `count` is at least the size of every group of counted nodes that this node saw alive at the same time.
  * The shares of such a group therefore sum to at most 1, however it is partitioned. A node that replaces a failed one
  * does not raise `count`, so repeated crashes do not shrink a survivor's share.
+ *
+ * The shares of failed nodes are announced as a reservation, which later participants inherit and announce in turn. A
+ * deployment therefore frees no share.
  *
  * The exception is a node that was itself away, because it cannot tell a failure from a graceful stop that it has missed.
  * It forgets the participants that it lost in that absence once it meets a new one. The mesh has then gone on without this
@@ -55,7 +61,9 @@ export class LimitParticipants {
   #awayAt = Number.NEGATIVE_INFINITY
   #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
-  #reserved = 0
+  #inherited: Reservation = []
+  #reservation: Reservation = []
+  #now = 0
   #parts = 1
   #quota: Quota
   #owner: string
@@ -73,9 +81,9 @@ export class LimitParticipants {
     return this.#count
   }
 
-  /** The fraction of the limit that this node keeps unused for the failed participants that it knew. */
-  get reserved(): number {
-    return this.#reserved
+  /** The shares that this node passes on. The same object is returned until they change. */
+  get reservation(): Reservation {
+    return this.#reservation
   }
 
   /**
@@ -124,11 +132,6 @@ export class LimitParticipants {
     return this.#live.get(peer)
   }
 
-  /** Whether the participant has failed or is cut off, as opposed to having left. */
-  isLost(peer: string): boolean {
-    return this.#lost.has(peer)
-  }
-
   /** Adds or updates a participant. */
   up(peer: string, participation: Participation): void {
     const { life, quota = this.#options.definition } = participation
@@ -136,9 +139,13 @@ export class LimitParticipants {
     const known = this.#live.get(peer) ?? this.#lost.get(peer)
     const arrival = known?.arrival ?? this.#sequence++
     const metAfter = known?.mark === mark ? known.metAfter : this.#absences
+    const node = hashText(peer) >>> 0
+    // A node that sleeps may still reserve the share of the earlier incarnation.
+    const earlier = this.#lost.get(peer) ?? this.#inherited.find((withheld) => withheld.node === node)
+    if (earlier !== undefined) this.#addDeparted(earlier.mark)
     this.#departed.delete(mark)
     this.#lost.delete(peer)
-    this.#live.set(peer, { ...participation, quota, mark, arrival, metAfter })
+    this.#live.set(peer, { ...participation, quota, node, mark, arrival, metAfter })
     this.#derive()
   }
 
@@ -149,8 +156,10 @@ export class LimitParticipants {
     this.#live.delete(peer)
     if (left) this.#addDeparted(sharer.mark)
     else if (!this.#departed.has(sharer.mark)) {
-      const until = now + Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
-      const lost = { ...sharer, departure: this.#sequence++, share: 1 / this.#count, lostAt: now, until }
+      const keep = Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
+      const until = Math.floor(this.#options.wallTime() + Math.min(keep, MAX_ABSENCE_MS))
+      const times = { lostAt: now, forgetAt: now + keep, until }
+      const lost = { ...sharer, ...times, departure: this.#sequence++, share: 1 / this.#count }
       this.#lost.set(peer, lost)
       this.#noteIfMissed(lost)
     }
@@ -183,10 +192,17 @@ export class LimitParticipants {
     if (this.#departed.size > MAX_DEPARTED) this.#departed.delete(this.#departed.values().next().value!)
   }
 
-  /** Returns true if a failed participant stopped counting. */
-  forget(now: number): boolean {
+  /** Adopts the reservation of an earlier process. */
+  restore(reservation: Reservation): void {
+    this.#inherited = largerOf(this.#inherited, reservation)
+    this.#derive()
+  }
+
+  /** Call it before each input. Returns true if a failed participant stopped counting. */
+  advance(now: number): boolean {
+    this.#now = now
     if (now < this.#forgetAt) return false
-    for (const [peer, { until }] of this.#lost) if (until <= now) this.#lost.delete(peer)
+    for (const [peer, { forgetAt }] of this.#lost) if (forgetAt <= now) this.#lost.delete(peer)
     this.#derive()
     return true
   }
@@ -197,14 +213,33 @@ export class LimitParticipants {
     for (const [peer, { missedIn }] of this.#lost)
       if (missedIn !== undefined && missedIn <= newest) this.#lost.delete(peer)
     const lost = [...this.#lost.values()]
-    const peak = peakOf(live, lost)
-    this.#forgetAt = Math.min(...lost.map(({ until }) => until))
-    this.#count = peak.count
-    this.#reserved = Math.min(MAX_RESERVED, peak.share)
-    const reserved = live.reduce((most, sharer) => Math.max(most, sharer.reserved ?? 0), this.#reserved)
-    this.#parts = Math.max(this.#count, live.length / (1 - reserved))
+    const inheritedFor = this.#inherit(live)
+    this.#forgetAt = Math.min(this.#now + inheritedFor, ...lost.map(({ forgetAt }) => forgetAt))
+    this.#count = peakOf([...live, ...lost], () => 1).length
+    const reserved = Math.max(shareOf(peakOf(lost, ({ share }) => share)), shareOf(this.#inherited))
+    this.#parts = Math.max(this.#count, live.length / (1 - Math.min(MAX_RESERVED, reserved)))
     this.#quota = [...live, ...lost].map(({ quota }) => quota).reduce(lowerQuota)
+    this.#reserve(lost)
     this.#elect()
+  }
+
+  /** Keeps the largest reservation that still holds. Returns the ms until one of its shares is free. */
+  #inherit(live: readonly Sharer[]): number {
+    const now = this.#options.wallTime()
+    const present = new Set(live.map(({ node }) => node))
+    // The margin allows for skew, and keeps a wrong clock from making a reservation permanent.
+    const holds = ({ node, mark, until }: Reservation[number]): boolean =>
+      !present.has(node) && !this.#departed.has(mark) && until > now && until <= now + 2 * MAX_ABSENCE_MS
+    const known = [this.#inherited, ...live.map(({ reserved = [] }) => reserved)]
+    this.#inherited = known.map((reservation) => reservation.filter(holds)).reduce(largerOf)
+    return Math.min(...this.#inherited.map(({ until }) => until - now))
+  }
+
+  #reserve(lost: readonly LostSharer[]): void {
+    const seen = lost.filter(({ missedIn }) => missedIn === undefined)
+    const own = peakOf(seen, ({ share }) => share).map(({ node, mark, share, until }) => ({ node, mark, share, until }))
+    const reservation = largerOf(own.slice(-MAX_WITHHELD), this.#inherited)
+    if (JSON.stringify(reservation) !== JSON.stringify(this.#reservation)) this.#reservation = reservation
   }
 
   #elect(): void {
@@ -216,23 +251,4 @@ export class LimitParticipants {
       }
     }
   }
-}
-
-/** Replays arrivals and departures to find the most nodes, and the largest share of lost ones, present at once. */
-function peakOf(live: readonly Sharer[], lost: readonly LostSharer[]): { count: number; share: number } {
-  const steps = [
-    ...live.map(({ arrival }) => ({ at: arrival, count: 1, share: 0 })),
-    ...lost.map(({ arrival, share }) => ({ at: arrival, count: 1, share })),
-    ...lost.map(({ departure, share }) => ({ at: departure, count: -1, share: -share }))
-  ].sort((a, b) => a.at - b.at)
-  const peak = { count: 0, share: 0 }
-  let count = 0
-  let share = 0
-  for (const step of steps) {
-    count += step.count
-    share += step.share
-    peak.count = Math.max(peak.count, count)
-    peak.share = Math.max(peak.share, share)
-  }
-  return peak
 }

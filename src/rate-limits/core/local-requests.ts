@@ -67,11 +67,12 @@ export class LocalRequests {
     this.#dropIfIdle(key, demand, now)
   }
 
-  /** Repeats the unanswered asks, for a new owner or session. */
+  /** Repeats the unanswered asks, for a new owner or session. They keep their numbers, by which an owner finds a lost grant. */
   repeat(now: number): void {
     for (const [key, demand] of this.#demands) {
+      const number = demand.asked?.number
       demand.asked = undefined
-      this.#ask(key, demand, now)
+      this.#ask(key, demand, now, number)
     }
   }
 
@@ -142,10 +143,10 @@ export class LocalRequests {
     else if (wasAsked) this.#submit({ key, number: 0, needs: [], ahead: 0, patient: false })
   }
 
-  #ask(key: string, demand: TokenDemand, now: number): void {
+  #ask(key: string, demand: TokenDemand, now: number, repeated?: number): void {
     if (demand.line.length === 0 || demand.asked !== undefined) return
     const covered = demand.line.slice(0, MAX_NEEDS)
-    const number = ++this.#asks
+    const number = repeated ?? ++this.#asks
     demand.asked = { number, last: covered.reduce((most, { ticket }) => Math.max(most, ticket), 0), at: now }
     const ahead = this.prefetches ? demand.ahead(now, this.#roundTrip) : 0
     this.#submit({ key, number, needs: covered.map(({ tokens }) => tokens), ahead, patient: demand.isShort })

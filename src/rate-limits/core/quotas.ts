@@ -3,8 +3,8 @@
 import { TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Bucket, Quota } from '../../../protocols/rate-limits/messages.ts'
 
-const MAX_TERM_MS = 60_000
-const MAX_PATIENCE_MS = 5_000
+/** Half of it is the longest that membership waits for a stalled peer, and is within the timeout of a call and of a drain. */
+const MAX_TERM_MS = 40_000
 
 /** The most tokens that a bucket holds. */
 export function sizeOf({ capacity, burst }: Quota): number {
@@ -39,7 +39,10 @@ export function termOf({ refillRate }: Quota): number {
   return Math.min(MAX_TERM_MS, Math.max(TERM, 1_000 / refillRate))
 }
 
-/** How long a peer may leave a frame unanswered before a node goes on without it, in ms. */
+/**
+ * How long a live peer may leave a frame unanswered before a node goes on without it, in ms. Tokens then cost more, and a
+ * slow limit does not soon make up for that, so it waits until membership has decided whether the peer has failed.
+ */
 export function patienceOf(quota: Quota): number {
-  return Math.min(MAX_PATIENCE_MS, termOf(quota) / 2)
+  return termOf(quota) / 2
 }

@@ -86,6 +86,23 @@ describe('core/flow/lease-bucket', () => {
       }
     })
 
+    it(`stays within the bound when the larger side of a partition is deployed ${label}`, () => {
+      for (const seed of seeds) {
+        let partedAt: number | undefined
+        play(seed, 1, (world) => {
+          const side = world.nodes.slice(1)
+          if (partedAt === undefined) world.part(new Map([[world.nodes[0]!.peer, 1]]))
+          partedAt ??= world.now
+          // A node that has not seen the failure yet has nothing to pass on.
+          if (side.length < 2 || world.now < partedAt + world.detection + 1_000) return
+          const stopped = side.find(({ up }) => !up)
+          if (stopped !== undefined) world.restart(stopped)
+          else if (side.every(({ leaving, machine }) => !leaving && machine.isReady))
+            world.leave(side.reduce((oldest, node) => (node.life < oldest.life ? node : oldest)))
+        })
+      }
+    })
+
     it(`stays within the bound per side when nodes restart during a partition ${label}`, () => {
       for (const seed of seeds) {
         let parted = false
@@ -220,7 +237,7 @@ describe('core/flow/lease-bucket', () => {
     })
   })
 
-  const bounds = { keys: 3, waiting: 8, waitingPerKey: 3, forgetAfter: 600_000 }
+  const bounds = { keys: 3, waiting: 8, waitingPerKey: 3, forgetAfter: 600_000, wallTime: () => 0 }
 
   /** The machine of node `b`, as a function from inputs to effects. */
   function machineOf(refillRate: number): (input: LeaseInput, now: number) => LeaseEffect[] {

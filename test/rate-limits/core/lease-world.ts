@@ -150,7 +150,7 @@ export class LeaseWorld {
     const drift = this.between(-DRIFT, DRIFT)
     const options = { self: peer, life, id: 'limit', definition: this.#definition }
     const machine = new LeaseBucket(
-      { ...options, keys: 100, waiting: 1_000, waitingPerKey: 1_000, forgetAfter: 600_000 },
+      { ...options, keys: 100, waiting: 1_000, waitingPerKey: 1_000, forgetAfter: 600_000, wallTime: () => this.now },
       offset + this.now * (1 + drift)
     )
     return {

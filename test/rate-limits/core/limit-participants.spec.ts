@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
+import { hashText } from '../../../src/base/core/hash.ts'
 import { LimitParticipants } from '../../../src/rate-limits/core/limit-participants.ts'
 import { lowerQuota } from '../../../src/rate-limits/core/quotas.ts'
+import { shareOf } from '../../../src/rate-limits/core/reservation.ts'
 
-function participants(capacity: number): LimitParticipants {
+function participants(capacity: number, self = 'a', wallTime = () => 0): LimitParticipants {
   const definition = { capacity, refillRate: 1, burst: 0 }
-  const bounds = { keys: 1, waiting: 1, waitingPerKey: 1, forgetAfter: 1_000 }
-  return new LimitParticipants({ self: 'a', life: 1, id: 'limit', definition, ...bounds })
+  const bounds = { keys: 1, waiting: 1, waitingPerKey: 1, forgetAfter: 1_000, wallTime }
+  return new LimitParticipants({ self, life: 1, id: 'limit', definition, ...bounds })
 }
 
 describe('LimitParticipants', () => {
@@ -15,7 +17,7 @@ describe('LimitParticipants', () => {
     sharers.down('b', false, 0)
     sharers.up('c', { life: 1, since: 1 })
     sharers.down('c', false, 0)
-    assert.deepEqual([sharers.count, sharers.reserved], [2, 0.5])
+    assert.deepEqual([sharers.count, shareOf(sharers.reservation)], [2, 0.5])
     sharers.up('b', { life: 1, since: 1 })
     assert.equal(sharers.count, 3)
   })
@@ -24,7 +26,7 @@ describe('LimitParticipants', () => {
     const sharers = participants(3_600)
     sharers.up('b', { life: 1, since: 1 })
     sharers.down('b', false, 0)
-    assert.deepEqual([sharers.forget(3_600_000), sharers.forget(3_660_000), sharers.parts], [false, true, 1])
+    assert.deepEqual([sharers.advance(3_600_000), sharers.advance(3_660_000), sharers.parts], [false, true, 1])
   })
 
   it('frees the share of a node whose graceful leave only another node has seen', () => {
@@ -45,14 +47,54 @@ describe('LimitParticipants', () => {
     sharers.down('before', false, 3_600_000)
     sharers.away(3_601_000)
     for (const peer of ['after', 'returns']) sharers.down(peer, false, 3_602_000)
-    const lost = (): string[] => [...peers, 'new'].filter((peer) => sharers.isLost(peer))
+    const isReserved = (peer: string): boolean => sharers.reservation.some(({ node }) => node === hashText(peer) >>> 0)
+    const counted = () => [sharers.count, [...peers, 'new'].filter(isReserved)]
     sharers.up('returns', { life: 1, since: 2 })
-    assert.deepEqual(lost(), ['seen', 'before', 'after'])
+    assert.deepEqual(counted(), [5, ['seen']])
     sharers.up('new', { life: 2, since: 2 })
-    assert.deepEqual(lost(), ['seen'])
+    assert.deepEqual(counted(), [3, ['seen']])
     sharers.down('new', false, 3_603_000)
     sharers.up('newer', { life: 3, since: 3 })
-    assert.deepEqual(lost(), ['seen', 'new'])
+    assert.deepEqual(counted(), [3, ['new']])
+  })
+})
+
+describe('an inherited reservation', () => {
+  let now = 0
+
+  /** Node `c` has joined after `a` lost `b`, and `a` has left since. */
+  function successor() {
+    now = 0
+    const [witness, sharers] = [participants(3_600), participants(3_600, 'c', () => now)]
+    witness.up('b', { life: 1, since: 1 })
+    witness.down('b', false, 0)
+    sharers.up('a', { life: 1, since: 1, reserved: witness.reservation })
+    sharers.down('a', true, 0)
+    assert.deepEqual([sharers.parts, sharers.reservation], [2, witness.reservation])
+    return { sharers, reserved: witness.reservation }
+  }
+
+  it('ends when the original one does', () => {
+    const { sharers } = successor()
+    now = sharers.forgetAt
+    assert.deepEqual([now, sharers.advance(now), sharers.parts, sharers.reservation], [3_660_000, true, 1, []])
+  })
+
+  for (const life of [1, 2]) {
+    it(`ends for good when the node returns with life ${life} and then leaves`, () => {
+      const { sharers, reserved } = successor()
+      sharers.up('b', { life, since: 2 })
+      assert.deepEqual(sharers.reservation, [])
+      sharers.down('b', true, 0)
+      sharers.up('woken', { life: 1, since: 3, reserved })
+      assert.deepEqual([sharers.count, sharers.reservation], [2, []])
+    })
+  }
+
+  it('is ignored if a wrong clock would make it permanent', () => {
+    const { sharers, reserved } = successor()
+    sharers.up('d', { life: 1, since: 3, reserved: [{ node: 1, mark: 1, share: 1, until: 365 * 86_400_000 }] })
+    assert.deepEqual(sharers.reservation, reserved)
   })
 })
 

@@ -7,7 +7,15 @@ const PEERS = ['owner', 'disk', 'late']
 describe('the unstored keys of an owner', () => {
   it('include the buckets that a joining node brings, until the node with the disk has them', () => {
     const definition = { capacity: 30, refillRate: 30 / 86_400, burst: 0 }
-    const options = { id: 'limit', definition, keys: 10, waiting: 10, waitingPerKey: 10, forgetAfter: 600_000 }
+    const options = {
+      id: 'limit',
+      definition,
+      keys: 10,
+      waiting: 10,
+      waitingPerKey: 10,
+      forgetAfter: 600_000,
+      wallTime: () => 0
+    }
     const nodes = new Map(PEERS.map((self, life) => [self, new LeaseBucket({ ...options, self, life: life + 1 }, 0)]))
     const inFlight: [to: string, input: LeaseInput][] = []
     const handle = (peer: string, input: LeaseInput): void => {
@@ -25,7 +33,7 @@ describe('the unstored keys of an owner', () => {
     meet('disk', 'owner')
     for (const peer of PEERS) handle(peer, { kind: 'settle' })
     while (inFlight.length > 0) handle(...inFlight.shift()!)
-    handle('late', { kind: 'restore', buckets: [['ann', 5]], rest: 0, age: 0 })
+    handle('late', { kind: 'restore', buckets: [['ann', 5]], rest: 0, age: 0, reserved: [] })
     meet('owner', 'late')
     meet('late', 'owner')
     while (inFlight.length > 0) {
