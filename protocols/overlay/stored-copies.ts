@@ -17,7 +17,7 @@ const STORED = f.map({
   until: f.optional(f.count),
   /** The time up to which the copy has all changes. It is absent while the node keeps the copy up to date. */
   asOf: f.optional(f.count),
-  /** A lower bound on the progress of a map's copy. It is absent until the node's replica has been ready. */
+  /** A lower bound on the progress of a map's copy. Copies of maps are ordered by it, and not by `asOf`. */
   progress: f.optional(f.count)
 })
 

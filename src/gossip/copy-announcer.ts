@@ -5,38 +5,35 @@ import type { StoredCopies } from '../membership/stored-copies.ts'
 import type { SharedMap } from './shared-map.ts'
 
 /**
- * A node that returns with an older copy compares its progress with that of the holder that left last. Announcing each
- * change would make every write a change of the membership view. It is enough for the announced progress to exceed that
- * of the copies that have left. So the only remaining holder announces until it has passed them, and any holder
- * announces when it hands the map over.
+ * The members must know the highest stored progress, in case all holders fail. Each announcement changes the membership
+ * view, so a holder announces at most once a round, and not while another holder keeps that number rising. A stored
+ * change is therefore known within two rounds, and an idle map causes no traffic.
  */
 export class CopyAnnouncer {
   readonly #map: SharedMap
   readonly #copies: StoredCopies
-  /** The replica's count of changes at the last announcement. */
-  #announced: number | undefined
-  /** The highest count that a copy which has left may have reached. */
-  #departed = 0
+  #announced = 0
+  /** The highest progress that another member had announced at the previous round. */
+  #others = 0
 
   constructor(map: SharedMap, copies: StoredCopies) {
     this.#map = map
     this.#copies = copies
   }
 
-  /** Call it when another node that stores the map has left or failed. */
-  holderDeparted(): void {
-    this.#departed = this.#map.state.context.changes
+  round(): void {
+    const { id, savedProgress } = this.#map
+    if (savedProgress <= this.#announced) return
+    const others = this.#copies.liveProgress(ENTRY_PREFIX + id)
+    this.announce(others < savedProgress && others <= this.#others)
+    this.#others = others
   }
 
-  announce(isEnding = false): void {
-    const { id, isStored, replica, state } = this.#map
-    const { changes } = state.context
-    // Writes that were made before the replica was ready are no copy of the map.
-    if (!isStored || !replica.isReady || changes === this.#announced) return
-    const item = ENTRY_PREFIX + id
-    if (this.#announced === undefined) this.#departed = changes
-    else if (!isEnding && (this.#announced > this.#departed || this.#copies.isKeptElsewhere(item))) return
-    this.#announced = changes
-    this.#copies.holdAt(item, state.progress())
+  /** The first announcement is always due, because it tells the members that this node stores the map. */
+  announce(isDue: boolean): void {
+    const { id, savedProgress } = this.#map
+    if (savedProgress <= this.#announced || (!isDue && this.#announced > 0)) return
+    this.#announced = savedProgress
+    this.#copies.holdAt(ENTRY_PREFIX + id, savedProgress)
   }
 }

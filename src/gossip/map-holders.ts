@@ -56,19 +56,22 @@ export class MapHolders {
     return holders.sort((a, b) => rank(b) - rank(a))
   }
 
-  /** A node that stores the map and has left or failed, unless a live one stores it too. */
+  /** The node with the newest stored copy of the map, if it has left or failed. */
   absent(map: string): CopyHolder | undefined {
-    return this.#ifAbsent(this.#c.copies.holderOf(ENTRY_PREFIX + map))
+    const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)
+    return holder && !this.#isLive(holder) ? holder : undefined
   }
 
-  /** A node that has left or failed, and whose stored copy is known to have more than this progress. */
-  ahead(map: string, progress: () => number): CopyHolder | undefined {
-    return this.#ifAbsent(this.#c.copies.aheadOf(ENTRY_PREFIX + map, progress))
+  /** The node with the newest stored copy of the map, live or absent, if that has more than this progress. */
+  ahead(map: string, progress: number): CopyHolder | undefined {
+    const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)
+    if (holder?.progress === undefined || holder.progress <= progress) return undefined
+    return !this.#isLive(holder) || this.#c.admits(holder.peer, map) ? holder : undefined
   }
 
-  #ifAbsent(holder: CopyHolder | undefined): CopyHolder | undefined {
-    const state = holder && this.#c.membership.member(holder.peer)?.state
-    return state === 'alive' || state === 'suspect' ? undefined : holder
+  #isLive({ peer }: CopyHolder): boolean {
+    const state = this.#c.membership.member(peer)?.state
+    return state === 'alive' || state === 'suspect'
   }
 
   /**

@@ -5,10 +5,14 @@ import * as f from '../../protocols/envelope/control/fields.ts'
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../protocols/gossip/map-codec.ts'
 import type { Change } from '../base/core/change.ts'
 import type { Store } from '../storage/types.ts'
+import { MIN_PROGRESS } from './core/map-replica.ts'
 import type { ObservedRemoveMap } from './core/observed-remove-map.ts'
 
 const PREFIX = 'gossip/'
-const marks = codecOf('marks of a map', f.struct({ floor: f.count, sharedUntil: f.count }))
+const MARKS = f.struct({ floor: f.count, sharedUntil: f.count, progress: f.count })
+const marks = codecOf('marks of a map', MARKS)
+
+type Marks = f.Infer<typeof MARKS>
 
 /** The IDs of the maps that have records. */
 export function storedMaps(store: Store): string[] {
@@ -16,10 +20,26 @@ export function storedMaps(store: Store): string[] {
   return Array.from(names, decodeURIComponent)
 }
 
+/** Reads the progress of a stored map without loading it. Never rejects, because the store reports damage. */
+export async function storedProgress(store: Store, id: string): Promise<number> {
+  const stored = await readMarks(store, prefixOf(id)).catch(() => undefined)
+  return Math.max(MIN_PROGRESS, stored?.progress ?? 0)
+}
+
+async function readMarks(store: Store, prefix: string): Promise<Marks | undefined> {
+  const record = await store.get(`${prefix}marks`)
+  return record && marks.decode(record)
+}
+
+/** Escapes slashes so that one map's prefix cannot contain another's. */
+function prefixOf(id: string): string {
+  return `${PREFIX}${encodeURIComponent(id)}/`
+}
+
 /**
- * Stores one record of live cells per key, one of seen ranges per writer, and one with the floor and `sharedUntil`, the
- * time up to which a peer has had this node's writes. All are updated atomically. Call `save` only after `load`, or it
- * replaces records that were never read.
+ * Stores one record of live cells per key, one of seen ranges per writer, and one with the floor, the progress and
+ * `sharedUntil`, the time up to which a peer has had this node's writes. All are updated atomically. Call `save` only
+ * after `load`, or it replaces records that were never read.
  */
 export class MapStore {
   isLoaded = false
@@ -30,7 +50,7 @@ export class MapStore {
   readonly #keys = new Set<string>()
   readonly #writers = new Set<string>()
   /** As last written. Undefined before the first write and after a failed one. */
-  #marks: { floor: number; sharedUntil: number } | undefined
+  #marks: Marks | undefined
   #isMerging = false
   #synced: Promise<void> = Promise.resolve()
   #hasFailed = false
@@ -38,8 +58,7 @@ export class MapStore {
   /** What the map already holds is written by the first `save`. */
   constructor(store: Store, id: string, map: ObservedRemoveMap) {
     this.#store = store
-    // Escape slashes so that one map's prefix cannot contain another's.
-    this.#prefix = `${PREFIX}${encodeURIComponent(id)}/`
+    this.#prefix = prefixOf(id)
     this.#map = map
     for (const { key } of map.cells()) this.#keys.add(key)
     for (const writer of map.context.writers()) this.#writers.add(writer)
@@ -57,9 +76,10 @@ export class MapStore {
     if (!this.#isMerging) this.#keys.add(key)
   }
 
-  /** Merges the stored state, and resolves to the stored `sharedUntil`. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
-  async load(): Promise<number | undefined> {
+  /** Merges the stored state, and resolves to the stored marks. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
+  async load(): Promise<{ sharedUntil?: number; progress: number }> {
     const { context } = this.#map
+    let progress = 0
     for await (const [, value] of this.#store.entries(`${this.#prefix}key/`)) {
       const changes = decodeChanges(value)
       this.#merge(() => {
@@ -68,13 +88,13 @@ export class MapStore {
     }
     for await (const [, value] of this.#store.entries(`${this.#prefix}seen/`)) {
       const seen = decodeSeen(value)
+      progress = MIN_PROGRESS
       this.#merge(() => context.merge(seen, 0))
     }
-    const record = await this.#store.get(`${this.#prefix}marks`)
-    this.#marks = record && marks.decode(record)
+    this.#marks = await readMarks(this.#store, this.#prefix)
     context.merge([], this.#marks?.floor ?? 0)
     this.isLoaded = true
-    return this.#marks?.sharedUntil
+    return { ...this.#marks, progress: Math.max(progress, this.#marks?.progress ?? 0) }
   }
 
   #merge(apply: () => void): void {
@@ -84,12 +104,12 @@ export class MapStore {
   }
 
   /** Resolves once all changes are on disk. After `ERR_STORAGE` the next call retries them. */
-  save(sharedUntil: number): Promise<void> {
+  save(sharedUntil: number, progress: number): Promise<void> {
     const [keys, writers] = [[...this.#keys], [...this.#writers]]
     const changes = [...keys.map((key) => this.#cellsOf(key)), ...writers.map((writer) => this.#rowOf(writer))]
     const { floor } = this.#map.context
-    if (this.#marks?.floor !== floor || this.#marks.sharedUntil !== sharedUntil) {
-      this.#marks = { floor, sharedUntil }
+    if (this.#marks?.floor !== floor || this.#marks.sharedUntil !== sharedUntil || this.#marks.progress !== progress) {
+      this.#marks = { floor, sharedUntil, progress }
       changes.push({ key: `${this.#prefix}marks`, value: marks.encode(this.#marks) })
     }
     if (changes.length === 0) return this.#synced

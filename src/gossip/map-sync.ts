@@ -49,7 +49,7 @@ const LINGER_MS = 10_000
 /**
  * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
  * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
- * It then still waits for an absent node that stores the map, if it has no stored copy or one with less progress.
+ * It is never ready while an absent node is known to store a copy with more progress.
  * After a sleep or a loss of all peers, the next `ready` merges the holders again. The replica serves its peers meanwhile.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
@@ -58,10 +58,10 @@ const LINGER_MS = 10_000
  */
 export class MapSync {
   readonly map: SharedMap
-  readonly copy: CopyAnnouncer
   /** The peer whose ready replica has confirmed the latest hand-over. */
   taker: string | undefined
   readonly #c: Components
+  readonly #copy: CopyAnnouncer
   readonly #waits = new Set<Wait>()
   readonly #stopped = new AbortController()
   #ready: Promise<void> | undefined
@@ -70,6 +70,8 @@ export class MapSync {
   #wasStored = false
   /** The node's count of joins when the replica last merged its sources. Undefined while it has yet to merge them. */
   #mergedInJoin: number | undefined
+  /** The node's count of joins when the replica was last found to lack no known copy. */
+  #currentInJoin: number | undefined
   #announcement: 'due' | 'sent' | 'acknowledged' = 'due'
   #entry: { state: ReplicaState; version: number } | undefined
   #timer: Timer | undefined
@@ -89,7 +91,7 @@ export class MapSync {
   constructor(map: SharedMap, components: Components) {
     this.map = map
     this.#c = components
-    this.copy = new CopyAnnouncer(map, components.copies)
+    this.#copy = new CopyAnnouncer(map, components.copies)
   }
 
   open(wasStored: boolean): void {
@@ -103,7 +105,7 @@ export class MapSync {
   }
 
   #resetSources(): void {
-    this.#ready = this.#mergedInJoin = undefined
+    this.#ready = this.#mergedInJoin = this.#currentInJoin = undefined
     this.#sources = new MapSources()
     this.#announcement = 'due'
   }
@@ -112,11 +114,20 @@ export class MapSync {
     return this.#mergedInJoin !== undefined
   }
 
+  /** Once true, it stays so until the node sleeps or loses the mesh, because the replica gets the changes meanwhile. */
+  isCurrent(): boolean {
+    const { isJoined, joins } = this.#c.membership
+    if (isJoined && this.#currentInJoin !== joins && this.#ahead() === undefined) this.#currentInJoin = joins
+    return isJoined && this.#currentInJoin === joins
+  }
+
+  #ahead(): CopyHolder | undefined {
+    return this.#c.holders.ahead(this.map.id, this.map.replica.progress)
+  }
+
   /** A new promise replaces one that has rejected. The replica keeps trying whether or not a caller waits. */
   get ready(): Promise<void> {
-    const { isJoined, joins } = this.#c.membership
-    const isInUse = this.map.isOpen && !this.#c.isDraining()
-    if (this.#isMerged && isInUse && (!isJoined || joins !== this.#mergedInJoin)) this.#resetSources()
+    if (this.#isMerged && !this.#isEnding && this.#isOutdated()) this.#resetSources()
     if (this.#ready === undefined || this.map.state.isOverfull) {
       const ready = this.#becomeReady()
       this.#ready = ready
@@ -125,6 +136,12 @@ export class MapSync {
       })
     }
     return this.#ready
+  }
+
+  #isOutdated(): boolean {
+    const { membership, holders } = this.#c
+    if (!membership.isJoined || membership.joins !== this.#mergedInJoin) return true
+    return this.#ahead() !== undefined && holders.absent(this.map.id) !== undefined
   }
 
   async #becomeReady(): Promise<void> {
@@ -140,7 +157,18 @@ export class MapSync {
 
   async #load(): Promise<void> {
     await this.map.load()
+    this.#copy.announce(false)
     this.#step()
+  }
+
+  /** A replica that ends may have no further round, so it announces its progress at once. */
+  async #save(): Promise<void> {
+    await this.map.save()
+    if (!this.#stopped.signal.aborted) this.#copy.announce(this.#isEnding)
+  }
+
+  get #isEnding(): boolean {
+    return !this.map.isOpen || this.#c.isDraining()
   }
 
   /** Resolves once earlier local writes are safe. */
@@ -165,12 +193,11 @@ export class MapSync {
     try {
       await this.#c.broadcasted()
       // A peer can still take the writes that the disk has refused.
-      await map.save().catch((error: unknown) => {
+      await this.#save().catch((error: unknown) => {
         if (!isEnding) throw error
       })
-      this.copy.announce(isEnding)
       if (map.unconfirmed > 0 || (isEnding && map.state.context.changes > 0)) await this.#replicate(isEnding)
-      await map.save()
+      await this.#save()
     } finally {
       this.#calls--
     }
@@ -214,10 +241,8 @@ export class MapSync {
   /** The absent node whose stored copy this replica lacks, or would outlast the writes that only this replica has. */
   #awaitedHolder(): CopyHolder | undefined {
     const { map } = this
-    const { holders } = this.#c
-    if (map.replica.isReady) return map.unseen > 0 ? holders.absent(map.id) : undefined
-    const ahead = holders.ahead(map.id, () => map.fetchedProgress())
-    return ahead ?? (this.#wasStored ? undefined : holders.absent(map.id))
+    const isLacking = !this.#isMerged && this.#ahead() !== undefined
+    return isLacking || map.unseen > 0 ? this.#c.holders.absent(map.id) : undefined
   }
 
   /** Hands the replica over and releases it. After a failure, the next round tries again. Never rejects. */
@@ -244,8 +269,10 @@ export class MapSync {
 
   round(): void {
     const { map } = this
-    if (map.isLoaded) map.save().catch(() => {})
-    this.copy.announce()
+    const announce = (): void => {
+      if (!this.#stopped.signal.aborted) this.#copy.round()
+    }
+    if (map.isLoaded) map.save().then(announce, () => {})
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
     else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS))
       void this.close()
@@ -292,9 +319,9 @@ export class MapSync {
   #confirm(confirmation: { to: string; message: MapMessage }, reply: Link | undefined): void {
     const send = (): void => this.#c.sender.sendAll([confirmation], reply)
     const sendUnlessEnding = (): void => {
-      if (this.map.isOpen && !this.#c.isDraining()) send()
+      if (!this.#isEnding) send()
     }
-    if (this.map.durable) this.map.save().then(send, sendUnlessEnding)
+    if (this.map.durable) this.#save().then(send, sendUnlessEnding)
     else sendUnlessEnding()
   }
 
@@ -333,13 +360,12 @@ export class MapSync {
     const { id } = this.map
     const source = sender.sourceOf(id)
     const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
-    const next = this.#sources.next(holders, isArriving ? source : undefined)
-    if (next.kind === 'no-source' && !this.map.replica.isReady && this.#awaitedHolder() !== undefined) return
+    const next = this.#sources.next(holders, isArriving ? source : undefined, this.#ahead()?.peer)
     if (next.kind === 'fetch') {
       sender.abandon(id)
       this.#handle(next)
     } else if (next.kind === 'ready' || (next.kind === 'no-source' && this.#announcement === 'acknowledged')) {
-      this.#mergedInJoin = this.#c.membership.joins
+      this.#mergedInJoin = this.#currentInJoin = this.#c.membership.joins
       this.map.becomeReady()
       this.#announce()
     } else if (next.kind === 'no-source') this.#awaitAcknowledgement()
@@ -404,11 +430,10 @@ export class MapSync {
   #announce(): number {
     const { map } = this
     let state: ReplicaState = map.replica.isReady ? 'ready' : 'opening'
-    if (!map.durable && (!map.isOpen || this.#c.isDraining())) state = 'leaving'
+    if (!map.durable && this.#isEnding) state = 'leaving'
     else if (!map.isOpen || (this.#wasStored && state === 'opening')) state = 'stored'
     if (this.#entry?.state !== state)
       this.#entry = { state, version: this.#c.membership.set(ENTRY_PREFIX + map.id, state) }
-    this.copy.announce()
     return this.#entry.version
   }
 }

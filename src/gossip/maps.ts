@@ -5,14 +5,13 @@ import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import { decodeChanges, encodeChanges } from '../../protocols/gossip/map-codec.ts'
 import type { MapChange, MapMessage } from '../../protocols/gossip/messages.ts'
-import { STORED_PREFIX } from '../../protocols/overlay/stored-copies.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { elementOf } from './collections.ts'
 import type { ReceivedRumour } from './listeners.ts'
 import { MapDeliveries } from './map-deliveries.ts'
 import { MapHolders } from './map-holders.ts'
-import { storedMaps } from './map-store.ts'
+import { storedMaps, storedProgress } from './map-store.ts'
 import { MapSync } from './map-sync.ts'
 import { randomIncarnation } from './outbox.ts'
 import type { GossipSender } from './sender.ts'
@@ -64,9 +63,6 @@ export class Maps {
     const deliver = async (id: string): Promise<void> => (this.#isDraining ? undefined : this.#addStored(id)?.close())
     this.#deliveries = new MapDeliveries({ ...components, holders: this.#holders, deliver })
     components.membership.subscribe((event) => {
-      if (event.kind === 'member-down')
-        for (const [id, { copy }] of this.#replicas)
-          if (event.member.entries.has(STORED_PREFIX + ENTRY_PREFIX + id)) copy.holderDeparted()
       if (event.kind !== 'entry' || event.entry.value !== 'leaving' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
       // The peer has had the broadcasts up to now.
       this.#replicas.get(event.entry.key.slice(ENTRY_PREFIX.length))?.map.markSeen()
@@ -82,7 +78,10 @@ export class Maps {
     for (const id of storedMaps(this.#c.store())) this.#stored.add(id)
     for (const id of this.#stored.values().take(MAX_MAPS)) {
       this.#announceStored(id, undefined)
-      this.#c.copies.hold(ENTRY_PREFIX + id)
+      void storedProgress(this.#c.store(), id).then((progress) => {
+        // A replica in memory makes its own announcements.
+        if (!this.#isStopped && !this.#replicas.has(id)) this.#c.copies.holdAt(ENTRY_PREFIX + id, progress)
+      })
     }
   }
 
@@ -107,6 +106,8 @@ export class Maps {
     // A map that is opened in memory must not write to the stored copy that a peer has had loaded.
     const sync = known === undefined || (durable === false && known.map.durable) ? this.#add(id) : known
     if (durable ?? store.durable) sync.map.persist(store)
+    // No peer can fetch a stored copy while the map is open in memory.
+    else this.#c.copies.release(ENTRY_PREFIX + id)
     sync.map.isTransient = durable === false
     sync.open(sync.map.isStored || (sync.map.durable && this.#stored.has(id)))
     this.#c.opened()
@@ -150,6 +151,7 @@ export class Maps {
       now: () => clock.now(),
       random: () => rng.random(),
       changed: (map) => this.#change(map),
+      isCurrent: () => sync.isCurrent(),
       ready: () => sync.ready,
       flush: () => sync.flush(),
       closed: () => void sync.close()

@@ -21,6 +21,8 @@ export interface SharedMapComponents {
   random: Random
   /** Schedules a broadcast and a save for the end of the event-loop iteration. */
   changed(map: SharedMap): void
+  /** Whether the replica has all that the node knows of, so that its changes count as progress. */
+  isCurrent(): boolean
   ready(): Promise<void>
   flush(): Promise<void>
   closed(): void
@@ -55,6 +57,8 @@ export class SharedMap {
   opening: Opening = { isOpen: false }
   /** Whether the program has passed `durable: false`, and so accepts that the map ends with its last replica. */
   isTransient = false
+  /** The progress of the copy on disk, or 0. */
+  savedProgress = 0
   readonly #c: SharedMapComponents
   readonly #early: EarlyWrites
   readonly #watches = new Set<Pick<MapWatcher<unknown>, 'push' | 'close' | 'fail'>>()
@@ -72,8 +76,6 @@ export class SharedMap {
   #shared: Progress
   /** The number of local writes that some peer has had, whether or not it has confirmed them. */
   #shown = 0
-  /** The progress that local writes have added since the map was opened, while the replica was not ready. */
-  #earlyProgress = 0
 
   constructor(id: string, components: SharedMapComponents) {
     this.id = id
@@ -133,7 +135,7 @@ export class SharedMap {
     const change = this.state.write(this.#writer, key, value, time, replaced)
     if (change === undefined) return undefined
     this.#written = this.state.context.lastOf(this.#writer)
-    if (!this.replica.isReady) this.#earlyProgress += change.over.length + Number(change.cell !== undefined)
+    this.#advance()
     this.#noteChange()
     const made = this.#made
     made.version = this.replica.version
@@ -209,12 +211,6 @@ export class SharedMap {
   open(): void {
     this.opening = { isOpen: true }
     this.replica.isReady = false
-    this.#earlyProgress = 0
-  }
-
-  /** The progress of what a replica that is not ready has loaded and fetched. */
-  fetchedProgress(): number {
-    return this.state.progress() - this.#earlyProgress
   }
 
   /** Call once the replica has the map's contents. */
@@ -269,7 +265,12 @@ export class SharedMap {
     for (const change of changes) this.state.join(change)
     // A replica that is not ready may be hearing an old rumour, and learns the time from its sources.
     if (this.replica.isReady && this.state.context.changes > before) this.#noteChange()
+    this.#advance()
     this.#checkOverfull()
+  }
+
+  #advance(): void {
+    if (this.isLoaded && this.#c.isCurrent()) this.replica.advance()
   }
 
   #noteChange(time: number = Number.POSITIVE_INFINITY): void {
@@ -286,6 +287,7 @@ export class SharedMap {
     const effects: ReplicaEffect[] = []
     if (input.kind === 'receive' && input.message.kind === 'map-census') this.#noteChange(input.message.changedAt)
     this.replica.handle(input, 0, effects)
+    this.#advance()
     const isEqual =
       input.kind === 'receive' && input.message.kind === 'map-compare' && input.message.sum === this.state.sum
     if (isEqual || effects.some(isWholeAnswer)) this.markSeen()
@@ -330,7 +332,9 @@ export class SharedMap {
   }
 
   async #load(): Promise<void> {
-    const time = (await this.#store!.load()) ?? this.#shared.time
+    const { sharedUntil: time = this.#shared.time, progress } = await this.#store!.load()
+    this.savedProgress = progress
+    this.replica.progress = Math.max(this.replica.progress, progress)
     this.#shared.time = time
     // The stored writes that no peer has had count as one, so that the next confirmation covers them.
     const unshared = this.state.cells().filter((cell) => this.#isUnshared(cell))
@@ -344,7 +348,11 @@ export class SharedMap {
   /** Resolves once a durable map is on disk. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   async save(): Promise<void> {
     if (!this.isLoaded || this.#loading !== undefined) await (this.#loading ?? this.load())
-    if (this.isStored) await this.#store!.save(this.#shared.time)
+    if (!this.isStored) return
+    this.#advance()
+    const { progress } = this.replica
+    await this.#store!.save(this.#shared.time, progress)
+    this.savedProgress = Math.max(this.savedProgress, progress)
   }
 }
 

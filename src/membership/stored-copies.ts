@@ -50,7 +50,7 @@ export class StoredCopies {
     this.#hold(item, { keep: Math.min(MAX_ABSENCE_MS, Math.ceil(keep)) })
   }
 
-  /** Announces the copy of a map that this node keeps up to date, and that has at least this progress. */
+  /** Announces a copy of a map that has at least this progress. */
   holdAt(item: string, progress: number): void {
     this.#hold(item, { progress })
   }
@@ -80,21 +80,15 @@ export class StoredCopies {
     let newest = absent !== undefined && absent.until > this.#clock.now() ? absent : undefined
     for (const member of this.#membership.members()) {
       const holder = this.#asHolder(member, item)
-      if (holder !== undefined && holder.asOf >= (newest?.asOf ?? 0)) newest = holder
+      if (holder !== undefined && (newest === undefined || compare(holder, newest) >= 0)) newest = holder
     }
     return newest
   }
 
-  /** The record of an absent holder whose copy of a map has more than this progress. */
-  aheadOf(item: string, progress: () => number): CopyHolder | undefined {
-    const absent = this.#absent.get(item)
-    if (absent?.progress === undefined || absent.until <= this.#clock.now()) return undefined
-    return absent.progress > progress() ? absent : undefined
-  }
-
-  /** Whether another member keeps a stored copy of the map up to date. */
-  isKeptElsewhere(item: string): boolean {
-    return Iterator.from(this.#membership.members()).some((member) => entryOf(member, item)?.progress !== undefined)
+  /** The highest progress that another member announces for a map, or 0. */
+  liveProgress(item: string): number {
+    const members = Iterator.from(this.#membership.members())
+    return members.reduce((highest, member) => Math.max(highest, entryOf(member, item)?.progress ?? 0), 0)
   }
 
   /** The records that this node would have if all members left now. */
@@ -132,9 +126,9 @@ export class StoredCopies {
 
   /** Whether a live node's copy still matters, and has every change that the absent node has. */
   #covers(entry: StoredEntry | undefined, absent: CopyHolder): boolean {
-    if (entry === undefined || (entry.progress === undefined && absent.progress !== undefined)) return false
-    const { until = Number.POSITIVE_INFINITY, asOf = Number.POSITIVE_INFINITY } = entry
-    return until > this.#clock.now() && asOf >= absent.asOf
+    if (entry === undefined) return false
+    const { until = Number.POSITIVE_INFINITY, asOf = Number.POSITIVE_INFINITY, progress } = entry
+    return until > this.#clock.now() && compare({ asOf, progress }, absent) >= 0
   }
 
   #onMembership(event: MembershipEvent): void {
@@ -174,9 +168,8 @@ export class StoredCopies {
     return true
   }
 
-  #isNewer({ progress = 0, asOf }: CopyHolder, known: CopyHolder | undefined): boolean {
-    if (known === undefined || known.until <= this.#clock.now()) return true
-    return (progress - (known.progress ?? 0) || asOf - known.asOf) > 0
+  #isNewer(holder: CopyHolder, known: CopyHolder | undefined): boolean {
+    return known === undefined || known.until <= this.#clock.now() || compare(holder, known) > 0
   }
 
   #review(): void {
@@ -219,6 +212,11 @@ export class StoredCopies {
       throw error
     }
   }
+}
+
+/** Positive if the first copy is the newer one. The copies of a rate limit have no progress. */
+function compare(a: Pick<CopyHolder, 'progress' | 'asOf'>, b: CopyHolder): number {
+  return (a.progress ?? 0) - (b.progress ?? 0) || a.asOf - b.asOf
 }
 
 function entryOf({ entries }: Member, item: string): StoredEntry | undefined {

@@ -170,6 +170,123 @@ describe('a stored map whose only holder is away', () => {
   }
 })
 
+describe('an older copy of a map', () => {
+  const NEWER_AWAY = { code: 'ERR_TIMEOUT', message: /map "flags"\. Node "node-[13]" .* gone for good/ }
+
+  /** Node 0 never opens the map. Node 2 misses a write that nodes 1 and 3 store. */
+  async function outdatedMesh(leave: (mesh: Mesh) => unknown = (mesh) => mesh.nodes[2]!.stop()): Promise<Mesh> {
+    const mesh = await storingMesh(4)
+    const [newer] = [await ready(mesh, 1), await ready(mesh, 2), await ready(mesh, 3)]
+    await mesh.advance(2_000)
+    await leave(mesh)
+    await mesh.advance(15_000)
+    newer.set('model', 'small')
+    await mesh.advance(2_500)
+    return mesh
+  }
+
+  async function stopHolders(mesh: Mesh): Promise<void> {
+    for (const i of [3, 1]) await mesh.nodes[i]!.stop()
+    // The rumour of the write expires.
+    await mesh.advance(15_000)
+  }
+
+  async function waitsForHolder(mesh: Mesh, i = 2): Promise<void> {
+    await assert.rejects(ready(mesh, i), NEWER_AWAY)
+    await mesh.restart(1)
+    assert.equal((await ready(mesh, i)).get('model'), 'small')
+  }
+
+  function sleep(mesh: Mesh): void {
+    mesh.pause(2)
+    mesh.partition([0, 1, 3], [2])
+  }
+
+  function wake(mesh: Mesh): GossipMap<unknown> {
+    mesh.heal()
+    mesh.resume(2)
+    return mesh.nodes[2]!.gossip.map('flags')
+  }
+
+  it('is not ready after the holders of the newer one have crashed together', async () => {
+    await using mesh = await outdatedMesh()
+    for (const i of [1, 3]) mesh.crash(i)
+    await mesh.advance(90_000)
+    await mesh.restart(2)
+    await waitsForHolder(mesh)
+  })
+
+  it('is not ready after the newest holder has restarted and left without opening the map', async () => {
+    await using mesh = await outdatedMesh()
+    await stopHolders(mesh)
+    await mesh.restart(1)
+    await mesh.advance(2_000)
+    await mesh.nodes[1]!.stop()
+    await mesh.restart(2)
+    await waitsForHolder(mesh)
+  })
+
+  it('is not ready after a sleep, whatever it has written since', async () => {
+    await using mesh = await outdatedMesh(sleep)
+    await stopHolders(mesh)
+    const map = wake(mesh)
+    for (const key of 'abcde') map.set(key, 1)
+    await waitsForHolder(mesh)
+  })
+
+  it('is not ready again once it learns of a newer one from the other side of a partition', async () => {
+    await using mesh = await storingMesh(4)
+    const [newer] = [await ready(mesh, 1), await ready(mesh, 2)]
+    mesh.partition([0, 1], [2, 3])
+    await mesh.advance(15_000)
+    newer.set('model', 'small')
+    await mesh.nodes[1]!.stop()
+    await mesh.advance(15_000)
+    mesh.heal()
+    await mesh.advance(60_000)
+    await waitsForHolder(mesh)
+  })
+
+  it('makes no other replica ready after a sleep', async () => {
+    await using mesh = await outdatedMesh(sleep)
+    await stopHolders(mesh)
+    const map = wake(mesh)
+    for (const key of 'abcde') map.set(key, 1)
+    await mesh.advance(10_000)
+    await waitsForHolder(mesh, 0)
+  })
+
+  it('does not become the newest one by writes of its own and a restart', async () => {
+    await using mesh = await outdatedMesh()
+    await stopHolders(mesh)
+    await mesh.restart(2)
+    for (const key of 'abcde') mesh.nodes[2]!.gossip.map('flags').set(key, 1)
+    await mesh.advance(5_000)
+    await mesh.nodes[2]!.stop()
+    await mesh.restart(2)
+    await waitsForHolder(mesh)
+  })
+
+  it('is ready once the last holder has handed the map to its disk', async () => {
+    await using mesh = await outdatedMesh()
+    await mesh.restart(2)
+    await mesh.advance(2_000)
+    await stopHolders(mesh)
+    assert.equal((await ready(mesh, 2)).get('model'), 'small')
+  })
+
+  it('holds up no node once the program keeps the map in memory', async () => {
+    await using mesh = await storingMesh()
+    await mesh.nodes[1]!.stop()
+    await mesh.restart(1)
+    await mesh.advance(2_000)
+    await ready(mesh, 1, IN_MEMORY)
+    await ready(mesh, 0, IN_MEMORY)
+    await mesh.nodes[1]!.stop()
+    await ready(mesh, 2, IN_MEMORY)
+  })
+})
+
 describe('a map in memory that no other node holds', () => {
   for (const isClosed of [false, true]) {
     it(`is abandoned by a stop${isClosed ? ' after close()' : ''}`, async () => {

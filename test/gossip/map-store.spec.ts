@@ -16,7 +16,7 @@ describe('a map on disk', () => {
       map.write(`writer-${i}`, 'x', Uint8Array.of(1), i)
       map.write(`writer-${i}`, 'x', undefined, i)
     }
-    await disk.save(7)
+    await disk.save(7, 3)
     let written = 0
     const { write } = store
     store.write = (changes) => {
@@ -24,10 +24,14 @@ describe('a map on disk', () => {
       return write.call(store, changes)
     }
     map.write('writer-0', 'x', Uint8Array.of(2), 1)
-    await disk.save(7)
+    await disk.save(7, 3)
     assert.ok(written < 100, `${written} bytes`)
     const again = new ObservedRemoveMap()
-    assert.equal(await new MapStore(store, ID, again).load(), 7)
+    assert.deepEqual(await new MapStore(store, ID, again).load(), {
+      floor: map.context.floor,
+      sharedUntil: 7,
+      progress: 3
+    })
     assert.equal(again.sum, map.sum)
   })
 
@@ -39,7 +43,7 @@ describe('a map on disk', () => {
     for (let i = 1; i <= 50; i++) {
       map.write(`peer/1/${i}`, `key-${i % 20}`, Uint8Array.of(1), i)
       map.context.compact()
-      await disk.save(0)
+      await disk.save(0, 1)
     }
     assert.ok(store.keys('gossip/').length <= 20 + 8 + 1)
     const again = new ObservedRemoveMap()

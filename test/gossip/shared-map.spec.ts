@@ -17,6 +17,7 @@ function replicaOf(peer: string, now = (): number => 1_000, store?: Store): Shar
     now,
     random: seeded(++incarnations),
     changed: nothing,
+    isCurrent: () => true,
     closed: nothing,
     ready: nothing,
     flush: nothing

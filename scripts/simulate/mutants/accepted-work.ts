@@ -48,7 +48,7 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a map is ready before it has fetched a replica',
     file: 'src/gossip/map-sync.ts',
-    find: 'const next = this.#sources.next(holders, isArriving ? source : undefined)',
+    find: 'const next = this.#sources.next(holders, isArriving ? source : undefined, this.#ahead()?.peer)',
     replace: "const next = { kind: 'ready' }"
   },
   // A graceful stop loses nothing.

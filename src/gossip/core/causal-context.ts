@@ -46,6 +46,8 @@ export class CausalContext {
   nextGeneration = 1
   /** Counts the changes of the context and of the live cells. */
   changes = 0
+  /** The number of seen writes, without those below the floor. */
+  size = 0
   /** Called when the row of a writer has changed or is gone. */
   onChange: (writer: string) => void = () => {}
   readonly #maxRows: number
@@ -89,16 +91,6 @@ export class CausalContext {
     return this.#rows.get(writer)?.seen.bounds
   }
 
-  /** The number of seen writes, without those below the floor. It takes a pass over all rows. */
-  countSeen(): number {
-    let count = 0
-    for (const { seen } of this.#rows.values()) {
-      const { bounds } = seen
-      for (let i = 0; i < bounds.length; i += 2) count += bounds[i + 1]! - bounds[i]! + 1
-    }
-    return count
-  }
-
   writers(): Iterable<string> {
     return this.#rows.keys()
   }
@@ -107,6 +99,7 @@ export class CausalContext {
     const row = this.#row(writer)
     if (row === undefined || row.seen.has(number)) return
     row.seen.add(number)
+    this.size++
     this.#touch(row)
     this.onChange(writer)
   }
@@ -130,6 +123,7 @@ export class CausalContext {
       const before = row.seen.bounds
       row.seen.cover(ranges)
       if (row.seen.bounds === before) continue
+      this.size += sizeOf(row.seen.bounds) - sizeOf(before)
       this.changes++
       this.#stale.add(row)
       this.onChange(writer)
@@ -221,6 +215,7 @@ export class CausalContext {
     for (const row of this.#rows.values()) {
       if (!this.isBelowFloor(row.writer)) continue
       this.#rows.delete(row.writer)
+      this.size -= sizeOf(row.seen.bounds)
       for (const set of [this.#buckets.get(row.bucket)!, this.#stale, this.#active, this.#wasActive]) set.delete(row)
       this.#sums[row.bucket] = withoutMember(this.#sums[row.bucket]!, row.sum)
       this.onChange(row.writer)
@@ -248,6 +243,12 @@ export function generationOf(writer: string): number {
 
 export function rangesOf(seen: Seen): Map<string, RangeSet> {
   return new Map(seen.map(([writer, ranges]) => [writer, new RangeSet([...ranges])]))
+}
+
+function sizeOf(bounds: readonly number[]): number {
+  let size = 0
+  for (let i = 0; i < bounds.length; i += 2) size += bounds[i + 1]! - bounds[i]! + 1
+  return size
 }
 
 function entryOf({ writer, seen }: Row): Seen[number] {

@@ -19,7 +19,7 @@ export interface Holder {
 
 type NextStep =
   | { kind: 'fetch'; of: string }
-  /** A transfer is in progress. */
+  /** A transfer is in progress, or a required holder is absent. */
   | { kind: 'wait' }
   | { kind: 'ready' }
   /** No known holder is ready, and the others are merged. */
@@ -36,6 +36,8 @@ const OPENING_SOURCES = 8
  *
  * If no holder is ready, every stored or leaving replica is required, which covers a cold start. So are a few opening
  * ones. Their writes are concurrent with this opening, and merging all would take quadratic work in a large mesh.
+ *
+ * In either case, a holder that is known to store a newer copy than those is required too, even if it is absent.
  */
 export class MapSources {
   readonly #asked = new Set<string>()
@@ -55,8 +57,18 @@ export class MapSources {
     return isNew
   }
 
-  /** `arriving` is the holder whose answer is outstanding. */
-  next(holders: readonly Holder[], arriving: string | undefined): NextStep {
+  /** `arriving` is the holder whose answer is outstanding, and `ahead` is the node with a newer stored copy. */
+  next(holders: readonly Holder[], arriving: string | undefined, ahead?: string): NextStep {
+    const step = this.#next(holders, arriving)
+    if (ahead === undefined || step.kind === 'fetch' || step.kind === 'wait') return step
+    const holder = holders.find(({ peer, isAlive }) => peer === ahead && isAlive)
+    if (holder === undefined) this.#merged.delete(ahead)
+    // A holder that keeps writing is always ahead of its last answer.
+    else if (this.#merged.has(ahead)) return step
+    return holder === undefined || arriving !== undefined ? { kind: 'wait' } : this.#fetch(holder)
+  }
+
+  #next(holders: readonly Holder[], arriving: string | undefined): NextStep {
     for (const { peer, state, isAlive } of holders)
       if (isAlive && state === 'stored' && this.#stored.size < STORED_SOURCES) this.#stored.add(peer)
     if (this.#hasReadyCopy) return this.#extra(holders, arriving)

@@ -114,12 +114,9 @@ export class ObservedRemoveMap {
     if (isChanged) this.#changed(key, this.get(key), before)
   }
 
-  /**
-   * The number of seen writes plus the number of removed ones. A replica with more progress than another has a write or
-   * a deletion that the other lacks, unless the other has raised its floor.
-   */
-  progress(): number {
-    return Math.max(0, Math.min(2 * this.context.countSeen() - this.#liveWrites, Number.MAX_SAFE_INTEGER))
+  /** The number of seen writes plus the number of removed ones. It falls only when the floor rises. */
+  get operations(): number {
+    return 2 * this.context.size - this.#liveWrites
   }
 
   /** A fingerprint that is equal on replicas with the same live writes and the same causal context. */
