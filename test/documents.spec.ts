@@ -12,6 +12,7 @@ import { Kind as Framing } from '../protocols/framing/constants.ts'
 import { FRAME as Gossip, ENTRY_PREFIX as MAP_PREFIX } from '../protocols/gossip/constants.ts'
 import { FRAME as HyParView, OVERLAY_KEY } from '../protocols/hyparview/constants.ts'
 import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/constants.ts'
+import { AWAY_PREFIX } from '../protocols/overlay/absent-hosts.ts'
 import { FOUNDING_ENTRY, KIND as OVERLAY } from '../protocols/overlay/constants.ts'
 import { ABSENT_PREFIX, STORED_PREFIX } from '../protocols/overlay/stored-copies.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
@@ -103,6 +104,7 @@ describe('the documents', () => {
       `${MAP_PREFIX}<kind>/<name>`,
       `${STORED_PREFIX}<item>`,
       `${ABSENT_PREFIX}<item>`,
+      `${AWAY_PREFIX}<peer>`,
       TAG_ENTRY,
       FOUNDING_ENTRY,
       DATAGRAM,

@@ -1,39 +1,41 @@
 /** Remembers the instances on absent hosts, so that calls can wait for them and calls to all instances include them. */
 
 import type { Operation } from '../../protocols/jobs/messages.ts'
+import { AWAY_PREFIX, type AwayEntry, MAX_AWAY_INSTANCES } from '../../protocols/overlay/absent-hosts.ts'
 import { affinity, hashText, memberHash } from '../base/core/hash.ts'
 import { afterStall, type WaitBounds } from '../base/deadline.ts'
-import type { Clock, Timer } from '../base/ports.ts'
+import type { Timer } from '../base/ports.ts'
 import { isAway } from '../links/core/peer-state.ts'
-import type { PeerChange, Reconnections } from '../links/resumption/reconnections.ts'
-import type { Membership } from '../membership/types.ts'
+import type { PeerChange } from '../links/resumption/reconnections.ts'
+import type { MembershipEvent } from '../membership/core/types.ts'
+import { AbsenceReports, type AbsenceReportsComponents } from './absence-reports.ts'
 import { mayHandle } from './core/candidates.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
 import type { Route, Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
-import { reconnectingError } from './errors.ts'
+import { reconnectingError, unlistedHostsError } from './errors.ts'
 import type { AgentChange } from './events.ts'
 import { HostWaiters } from './host-waiters.ts'
 
-export interface AbsentHostsComponents {
+export interface AbsentHostsComponents extends AbsenceReportsComponents {
   readonly self: string
-  readonly clock: Clock
   readonly router: Pick<Router, 'group' | 'handles'>
-  readonly reconnections: Reconnections
   /** The ms that a host has after its return to announce its agents again. */
   readonly announceTimeout: number
-  readonly resumeTimeout: number
-  readonly membership: Pick<Membership, 'member' | 'subscribe'>
 }
 
 interface LostInstance extends Pick<Member, 'instance' | 'operations'> {
   readonly peer: string
 }
 
+export type NamedInstance = Pick<LostInstance, 'instance' | 'operations'> & { readonly name: string }
+
 interface AbsentHost {
   /** The instances of each name that the router has lost. */
   readonly agents: Map<string, Map<string, LostInstance>>
-  /** Runs once an awaited host is back, and from the death of any other. */
+  /** Set if this node knows the host only from a report that had no room for its agents. */
+  readonly isUnlisted?: boolean
+  /** Runs once an awaited host is back, and from the death of a host that is unawaited or only reported. */
   expiry?: Timer
 }
 
@@ -43,29 +45,74 @@ export class AbsentHosts {
   /** Dead members that no call waits for: this node is draining, or has never had a link with them, as in a sparse overlay. */
   readonly #unawaited = new Map<string, AbsentHost>()
   readonly #waiters: HostWaiters
+  readonly #reports: AbsenceReports
+  readonly #unsubscribe: () => void
   #isCheckDue = false
 
   constructor(components: AbsentHostsComponents) {
     this.#components = components
     this.#waiters = new HostWaiters(components.clock)
+    this.#reports = new AbsenceReports(components)
     components.reconnections.onChange((change) => this.#peerChanged(change))
-    components.membership.subscribe(({ kind, member: { record } }) => {
-      if (kind !== 'entry') return
-      this.#unawaited.get(record.peer)?.expiry?.cancel()
-      this.#unawaited.delete(record.peer)
-    })
+    this.#unsubscribe = components.membership.subscribe((event) => this.#memberChanged(event))
   }
 
-  #peerChanged({ peer, state }: PeerChange): void {
+  #memberChanged(event: MembershipEvent): void {
+    const { peer, incarnation } = event.member.record
+    if (event.kind === 'entry') {
+      if (this.#unawaited.has(peer)) this.#drop(peer, [this.#unawaited])
+      const { key } = event.entry
+      if (key.startsWith(AWAY_PREFIX)) this.#reportChanged(key.slice(AWAY_PREFIX.length))
+      return
+    }
+    if (event.kind === 'member-down' && event.reason === 'dead') this.#reports.witness(event.member)
+    const report = this.#reports.get(peer)
+    if (event.kind === 'member-up' && report?.source === 'adopted') {
+      if (report.incarnation === incarnation) this.#peerChanged({ peer, state: 'up' })
+      else this.#drop(peer)
+    }
+    this.#checkSoon()
+  }
+
+  /** Adopts the members' report about a host, or drops the host once the last of them has deleted it. */
+  #reportChanged(peer: string): void {
+    const { membership, clock } = this.#components
+    if (this.#hosts.has(peer) || this.#unawaited.has(peer)) {
+      const isHearsay = this.#reports.get(peer)?.source === 'adopted' && membership.member(peer)?.state !== 'alive'
+      if (isHearsay && !this.#reports.isAnnouncedElsewhere(peer)) this.#drop(peer)
+      return
+    }
+    const report = this.#reports.adopt(peer)
+    if (report === undefined) return
+    const expiry = clock.after(report.until - clock.now(), () => this.#drop(peer))
+    const host: AbsentHost = { agents: new Map(), isUnlisted: report.instances === undefined, expiry }
+    for (const [name, instance, types] of report.instances ?? [])
+      add(host, name, { peer, instance, operations: types && new Set(types) })
+    const hosts = report.isAwaited ? this.#hosts : this.#unawaited
+    hosts.set(peer, host)
+  }
+
+  #drop(peer: string, tables = [this.#hosts, this.#unawaited]): void {
+    for (const hosts of tables) {
+      hosts.get(peer)?.expiry?.cancel()
+      hosts.delete(peer)
+    }
+    this.#checkSoon()
+  }
+
+  #peerChanged({ peer, state }: Pick<PeerChange, 'peer' | 'state'>): void {
     if (state === 'overdue') return
     const { clock, reconnections, announceTimeout } = this.#components
     const host = this.#hosts.get(peer)
     const awayAt = (): number => (isAway(reconnections.stateOf(peer)) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
     host?.expiry?.cancel()
     if (state === 'gone' && host !== undefined && reconnections.isGivenUp(peer)) this.#unawaited.set(peer, host)
-    if (state === 'gone') this.#hosts.delete(peer)
-    else if (state === 'up' && host !== undefined)
-      host.expiry = afterStall(clock, announceTimeout, awayAt, () => this.#hosts.delete(peer))
+    if (state === 'gone') {
+      this.#hosts.delete(peer)
+      // After a long sleep, the other nodes know better whether the host may return.
+      this.#reportChanged(peer)
+    } else if (state === 'up' && host !== undefined)
+      host.expiry = afterStall(clock, announceTimeout, awayAt, () => this.#drop(peer, [this.#hosts]))
     this.#checkSoon()
   }
 
@@ -78,8 +125,8 @@ export class AbsentHosts {
     if (hosts === undefined) return
     const { clock, resumeTimeout } = this.#components
     const host: AbsentHost = hosts.get(peer) ?? { agents: new Map() }
-    if (hosts === this.#unawaited) host.expiry ??= clock.after(resumeTimeout, () => hosts.delete(peer))
-    host.agents.set(name, (host.agents.get(name) ?? new Map()).set(instance, { peer, instance, operations }))
+    if (hosts === this.#unawaited) host.expiry ??= clock.after(resumeTimeout, () => this.#drop(peer, [hosts]))
+    add(host, name, { peer, instance, operations })
     hosts.set(peer, host)
   }
 
@@ -97,8 +144,19 @@ export class AbsentHosts {
     this.#isCheckDue = true
     queueMicrotask(() => {
       this.#isCheckDue = false
+      this.#reports.update((peer) => this.#missingOn(peer))
       this.#waiters.checkAll()
     })
+  }
+
+  #missingOn(peer: string): Pick<AwayEntry, 'instances'> | undefined {
+    const host = this.#hosts.get(peer) ?? this.#unawaited.get(peer)
+    if (host === undefined) return undefined
+    const instances = instancesOf(host)
+      .take(MAX_AWAY_INSTANCES + 1)
+      .map(({ name, instance, operations }) => [name, instance, operations && [...operations]] as const)
+      .toArray()
+    return { instances: host.isUnlisted || instances.length > MAX_AWAY_INSTANCES ? undefined : instances }
   }
 
   get isEmpty(): boolean {
@@ -180,7 +238,43 @@ export class AbsentHosts {
 
   #mayReturn(peer: string): boolean {
     const member = this.#components.membership.member(peer)
+    if (this.#reports.get(peer)?.source === 'adopted') return true
     return member !== undefined && member.state !== 'left' && member.isLongGone !== true
+  }
+
+  /** The hosts that may return with a matching instance, or with unknown instances. Like `seek`, it keeps them being dialled. */
+  seekAll(matches: (lost: NamedInstance) => boolean): string[] {
+    const hosts = [...this.#hosts, ...this.#unawaited.entries().filter(([peer]) => this.#mayReturn(peer))]
+    const peers = hosts.flatMap(([peer, host]) => (host.isUnlisted || instancesOf(host).some(matches) ? peer : []))
+    for (const peer of peers) this.#components.reconnections.hasten(peer)
+    return peers
+  }
+
+  /**
+   * Returns undefined if `returning` is complete, on `peer` if that is given. Otherwise it waits until the hosts with
+   * unknown instances are back or gone, and rejects with `ERR_NO_RESPONDERS` at the timeout.
+   */
+  whenListed(name: string, peer: string | undefined, bounds: WaitBounds): Promise<void> | undefined {
+    const unlisted = (): string[] =>
+      [...this.#hosts, ...this.#unawaited].flatMap(([at, host]) => (host.isUnlisted && (peer ?? at) === at ? at : []))
+    const peers = unlisted()
+    if (peers.length === 0) return undefined
+    const error = unlistedHostsError(name, peers, this.describe(peers))
+    return this.#waiters.wait(
+      `unlisted ${peer}`,
+      () => unlisted().length > 0,
+      bounds,
+      () => error
+    )
+  }
+
+  /** Names nodes in an error message. */
+  describe(peers: readonly string[]): string {
+    const names = peers.map((peer) => {
+      const name = this.#components.membership.member(peer)?.record.name ?? this.#reports.get(peer)?.name
+      return name === undefined ? `node ${peer}` : `node "${name}" (${peer})`
+    })
+    return names.join(', ')
   }
 
   /** Leaves out the instances that a directory result stands for. */
@@ -216,9 +310,18 @@ export class AbsentHosts {
   }
 
   stop(): void {
+    this.#unsubscribe()
     for (const { expiry } of [...this.#hosts.values(), ...this.#unawaited.values()]) expiry?.cancel()
     this.#waiters.stop()
   }
+}
+
+function add({ agents }: AbsentHost, name: string, lost: LostInstance): void {
+  agents.set(name, (agents.get(name) ?? new Map()).set(lost.instance, lost))
+}
+
+function instancesOf({ agents }: AbsentHost): IteratorObject<NamedInstance> {
+  return agents.entries().flatMap(([name, instances]) => instances.values().map((lost) => ({ ...lost, name })))
 }
 
 function peersOf(instances: readonly LostInstance[]): string[] {

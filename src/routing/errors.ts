@@ -25,6 +25,13 @@ export function reconnectingError(name: string): MeshError {
   })
 }
 
+export function unlistedHostsError(name: string, peers: string[], hosts: string): MeshError {
+  const message =
+    `Cannot list the instances of agent "${name}". This node joined while ${hosts} was reconnecting, ` +
+    'which has too many agents for the other nodes to report. Retry later, or pass a larger "timeout".'
+  return new MeshError('ERR_NO_RESPONDERS', message, { details: { agent: name, peers } })
+}
+
 export function circuitOpenError(name: string): MeshError {
   return new MeshError(
     'ERR_CIRCUIT_OPEN',

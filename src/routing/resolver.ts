@@ -249,6 +249,8 @@ export class Resolver {
     const { membership, host } = this.#components
     const found = (): Promise<void> | undefined => {
       if (peer === undefined && membership.crowded && !this.placed.has(name)) throw partialViewError(name)
+      const listing = this.placed.has(name) ? undefined : this.absent.whenListed(name, peer, bounds)
+      if (listing !== undefined) return listing.then(found)
       return this.recipients(name).length === 0 ? this.resolve(name, undefined, bounds) : undefined
     }
     const joining = peer === host.peer ? undefined : membership.whenJoined(bounds)

@@ -97,6 +97,24 @@ describe('absent hosts and lost paths [slow]', () => {
     assert.deepEqual(await host.call('received'), [7])
   })
 
+  it('a send to all from a node that joins during the outage reaches a suspended host on its return', async () => {
+    await using seed = await createNode({ limits })
+    const options = { bootstrap: addressesOf(seed), limits }
+    await using host = await hostProcess<Scripts>(script, options)
+    await host.call('receiver', 'cache')
+    await seed.agent('cache', { receive: () => {} })
+    await until('both instances to be known', () => seed.agents('cache').length === 2)
+    host.freeze()
+    await until('the host to be declared dead', () => seed.agents('cache').length === 1)
+    await using newcomer = await createNode(options)
+    const admin = await newcomer.agent('admin')
+    await assert.rejects(admin.send('cache', 6, { to: 'all', timeout: 1_000 }), { code: 'ERR_NO_RESPONDERS' })
+    const sending = admin.send('cache', 7, { to: 'all' })
+    host.thaw()
+    assert.equal((await sending).length, 2)
+    assert.deepEqual(await host.call('received'), [7])
+  })
+
   it('the timeouts on blocked QUIC leave no circuit open once TCP has taken over', async () => {
     const quicAt = (port: number): string => `/ip4/127.0.0.1/udp/${port}/quic-v1`
     const spare = await udpSocket()

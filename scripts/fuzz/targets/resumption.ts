@@ -1,6 +1,8 @@
-/** The fuzz targets for resumable streams: the handshake, and the records that a channel receives. */
+/** The fuzz targets for outages: reports of absent hosts, the resume handshake, and the records that a channel receives. */
 
 import assert from 'node:assert/strict'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { AWAY, readAwayEntry } from '../../../protocols/overlay/absent-hosts.ts'
 import { RecordType } from '../../../protocols/resumption/constants.ts'
 import {
   decodeResumeAnswer,
@@ -41,6 +43,13 @@ const data = (length: number): Buffer =>
 const ack = (position: number): Uint8Array => encodeRecordHeader(RecordType.ack, position)
 
 export const resumption: readonly Target[] = [
+  target({
+    name: 'overlay absent host',
+    read: (input) => readAwayEntry(unpack(input)),
+    inputs: [undefined, [['cache', 'a1', [3, 4]] as const, ['editor', 'b2', undefined] as const]].map((instances) =>
+      pack(AWAY.encode({ name: 'laptop', incarnation: 5, until: 7, isAwaited: true, instances }))
+    )
+  }),
   target({
     name: 'resume request',
     read: decodeResumeRequest,

@@ -34,7 +34,7 @@ export class CatchUp {
     this.#wasLong = (this.#isActive && this.#wasLong) || ms > view.options.retention
     this.#isActive = true
     this.#advisedAt = undefined
-    for (const member of view.known.values()) if (member.isLive) unconfirm(view, member)
+    for (const member of view.known.values()) if (member.isLive) unconfirm(view, member, ms > 0)
     for (const contact of view.contacts.values()) {
       contact.freshness = 'stale'
       contact.firstPing = undefined
@@ -74,8 +74,9 @@ export class CatchUp {
   }
 }
 
-export function unconfirm(view: MembershipView, member: MemberEntry): void {
+export function unconfirm(view: MembershipView, member: MemberEntry, isStale = true): void {
   member.isConfirmed = false
+  member.isStale ||= isStale
   view.unconfirmed.add(member)
   view.confirmedAt = view.steady
   view.hash = undefined
@@ -85,6 +86,7 @@ export function unconfirm(view: MembershipView, member: MemberEntry): void {
 export function confirmMember(view: MembershipView, member: MemberEntry): void {
   if (!view.unconfirmed.delete(member)) return
   member.isConfirmed = true
+  member.isStale = false
   view.confirmedAt = view.steady
   view.hash = undefined
   if (view.unconfirmed.size === 0) view.sink.push({ kind: 'progress' })

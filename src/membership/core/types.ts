@@ -35,6 +35,8 @@ export interface Member {
   readonly entries: ReadonlyMap<string, Entry>
   /** Set in `member-down` if its connection had just closed while it was being heard, as when a process exits. */
   readonly endedInContact?: boolean
+  /** Set in `member-down` if this node has had no news of it since its own sleep or stall. It may have stopped long ago. */
+  readonly isStale?: boolean
   /** Set on a dead member if it was missing when this node returned from a long absence. It is not expected back. */
   readonly isLongGone?: boolean
 }

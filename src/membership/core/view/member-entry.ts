@@ -47,6 +47,8 @@ export class MemberEntry implements Member, Claim {
   settled = false
   /** False while it is live and this node has had no news of it since its own absence. See `CatchUp`. */
   isConfirmed = true
+  /** It is unconfirmed after a sleep or stall, as opposed to the loss of the last contact. */
+  isStale = false
   isLongGone = false
   /** When this incarnation was first seen, in monotonic ms. */
   readonly since: number
@@ -68,7 +70,7 @@ export class MemberEntry implements Member, Claim {
 
   /** Removes the entries and returns a snapshot of the member that still has them. */
   clear(): Member {
-    const { record, state, version, entries } = this
+    const { record, state, version, entries, isStale } = this
     this.log = new EntryLog()
     this.version = 0
     this.suspicion = undefined
@@ -76,7 +78,8 @@ export class MemberEntry implements Member, Claim {
     this.watched = false
     this.lost = undefined
     this.isConfirmed = true
-    return { record, state: isLive(state) ? 'dead' : state, version, entries }
+    this.isStale = false
+    return { record, state: isLive(state) ? 'dead' : state, version, entries, ...(isStale && { isStale }) }
   }
 
   get peer(): string {
