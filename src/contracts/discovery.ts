@@ -4,28 +4,30 @@ import { decodeAnswer, decodeDescription } from '../../protocols/discovery/codec
 import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
 import type { DeclaredOperation, OperationDescription, Query } from '../../protocols/discovery/messages.ts'
 import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
-import { durationsOf } from '../../protocols/jobs/operations.ts'
+import { durationsOf, operationId, parseOperations } from '../../protocols/jobs/operations.ts'
 import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import { GenerationalCache } from '../base/core/collections/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
-import { withDeadline } from '../base/deadline.ts'
+import { sleep, withDeadline } from '../base/deadline.ts'
 import { Interner } from '../base/interner.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { Clock, Host, Timer } from '../base/ports.ts'
+import { stoppedError } from '../base/stopped-error.ts'
 import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Links } from '../links/types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
 import type { WaitOptions } from '../messaging/types.ts'
-import type { AbsentHosts } from '../routing/absent-hosts.ts'
+import type { AbsentHosts, NamedInstance } from '../routing/absent-hosts.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { Member } from '../routing/core/target-group.ts'
 import { HOST_WAIT_MS, type PlacedHosts } from '../routing/placed-hosts.ts'
-import { agentKey } from '../routing/route-sync.ts'
-import { hasWildcard } from '../security/authorization/core/pattern.ts'
+import { agentKey, agentOf as announcedBy } from '../routing/route-sync.ts'
+import { hasWildcard, matches } from '../security/authorization/core/pattern.ts'
 import { Catalog, type CatalogComponents } from './catalog.ts'
 import { lookupKeys, merge, satisfies } from './core/descriptions.ts'
 import { DiscoveryLinks } from './discovery-links.ts'
+import { LAST_KNOWN } from './last-known.ts'
 import { digestOf, originalOf } from './summaries.ts'
 import type { AgentDescription, ContractEvent, DiscoveryQuery } from './types.ts'
 
@@ -53,16 +55,32 @@ const UNVERIFIED_TTL_MS = 5_000
 const DIGESTS_PER_QUERY = 1_000
 const LOOKUP_TIMEOUT_MS = 5_000
 const MAX_UNANSWERED = 1_024
+/** How long a call without a timeout asks again for missing answers. A transfer that advances may take longer. */
+const RETRY_FOR_MS = 10_000
+const RETRY_MS = 500
 const COALESCE_MS = 50
 /** Changes outside a partial view are not announced, so listeners are prompted at this interval. */
 const POLL_MS = 30_000
 
 interface CachedAnswer {
   readonly digest: string | undefined
-  readonly agents: Promise<AgentDescription[]>
+  /** Undefined if the query has failed. */
+  readonly agents: Promise<AgentDescription[] | undefined>
+  /** The latest answer, which may be that for an earlier digest. */
+  last: { readonly agents: AgentDescription[]; readonly bytes: number } | undefined
   /** Monotonic ms. */
   expires: number
-  hasFailed?: true
+  failure?: unknown
+}
+
+/** One call of `discover()`. */
+interface Search {
+  readonly query: Query
+  readonly details: ReadonlySet<string>
+  /** See `lastKnown`. */
+  readonly acceptsLastKnown: boolean
+  /** The nodes whose answers are outstanding, each with the failure of its latest query, if any. */
+  readonly missing: Map<string, unknown>
 }
 
 /** Finds agents by asking the nodes that host them. Answers are cached until the node's digest changes. */
@@ -105,13 +123,75 @@ export class Discovery {
   async discover(source: string | undefined, given: DiscoveryQuery, options: WaitOptions): Promise<AgentDescription[]> {
     checkWait(options)
     checkWaitKeys(options)
-    const { membership, router, clock } = this.#components
+    const { clock } = this.#components
     const query = toQuery(source, given)
-    const collect = (): Promise<AgentDescription[]> => this.#collect(query, new Set(given.details))
-    // An agent that is asked for by name and is known can be described without the rest of the mesh.
-    const isKnown = query.names?.every((name) => router.has(name)) === true
-    const joined = isKnown ? undefined : membership.whenJoined(options)
-    return withDeadline(joined?.then(collect) ?? collect(), clock, options)
+    const acceptsLastKnown = LAST_KNOWN in given
+    const search: Search = { query, details: new Set(given.details), acceptsLastKnown, missing: new Map() }
+    const collect = (): Promise<AgentDescription[]> =>
+      acceptsLastKnown ? this.#collect(search) : this.#collectAll(search, options)
+    const joined = this.#whenJoined(query, options)
+    return withDeadline(joined?.then(collect) ?? collect(), clock, options, () => this.#incomplete(search))
+  }
+
+  /** An agent that is asked for by name and is known can be described without the rest of the mesh. */
+  #whenJoined({ names }: Query, options: WaitOptions): Promise<void> | undefined {
+    const { membership, router } = this.#components
+    return names?.every((name) => router.has(name)) ? undefined : membership.whenJoined(options)
+  }
+
+  /** Repeats the search until no node that could have a matching agent is missing. */
+  async #collectAll(search: Search, options: WaitOptions): Promise<AgentDescription[]> {
+    const { clock } = this.#components
+    const { query, missing } = search
+    const until = clock.monotonic() + (options.timeout ?? RETRY_FOR_MS)
+    do {
+      if (this.#stopped) throw stoppedError()
+      missing.clear()
+      for (const peer of this.#absentHosts(query)) missing.set(peer, undefined)
+      if (missing.size === 0) {
+        const agents = await this.#collect(search)
+        const absent = this.#absentHosts(query)
+        for (const peer of missing.keys())
+          if (!absent.includes(peer) && !this.#announcesMatch(peer, query)) missing.delete(peer)
+        if (missing.size === 0) return agents
+        if (missing.values().some(isTooLarge)) break
+      }
+      await sleep(clock, RETRY_MS)
+      // The hosts may have been given up because this node is cut off.
+      if (this.#absentHosts(query).length === 0) await this.#whenJoined(query, options)
+    } while (clock.monotonic() < until && !options.signal?.aborted)
+    throw this.#incomplete(search)
+  }
+
+  /** As in a call to all instances, the lost instance of a placed agent does not count once it has been replaced. */
+  #absentHosts(query: Query): string[] {
+    const { absentHosts, placedHosts, router } = this.#components
+    return absentHosts.seekAll(
+      (lost) => mayMatch(lost, query) && !(placedHosts.has(lost.name) && router.has(lost.name))
+    )
+  }
+
+  #announcesMatch(peer: string, query: Query): boolean {
+    const { membership, authority } = this.#components
+    return Iterator.from(membership.member(peer)?.entries.values() ?? []).some((entry) => {
+      const agent = announcedBy(entry)
+      if (agent === undefined || !authority.mayHost(agent.name, peer)) return false
+      return mayMatch({ ...agent, operations: parseOperations(entry.value) }, query)
+    })
+  }
+
+  #incomplete({ missing }: Search): MeshError | undefined {
+    if (missing.size === 0) return undefined
+    const peers = [...missing.keys()]
+    const nodes = this.#components.absentHosts.describe(peers)
+    const tooLarge = missing.values().find(isTooLarge)
+    const options = { cause: tooLarge ?? missing.values().find(Boolean), details: { peers } }
+    if (tooLarge !== undefined) {
+      const message = `\`discover()\` got no complete answer from ${nodes}. One node's answer may have at most ${MAX_ANSWER_BYTES} bytes. Use a narrower query.`
+      return new MeshError('ERR_LIMIT', message, options)
+    }
+    const message = `\`discover()\` timed out without an answer from ${nodes}. Retry later, pass a larger "timeout", or ask for other agents by "name".`
+    return new MeshError('ERR_TIMEOUT', message, options)
   }
 
   /**
@@ -175,7 +255,8 @@ export class Discovery {
     const outside = this.crowded ? await this.#providers(name) : []
     const peers = new Set([...this.instancesWithContract(name).map(({ peer }) => peer), ...outside])
     const hosts = [...peers].filter((peer) => peer !== host.peer && authority.mayHost(name, peer)).sort()
-    const answers = await this.#answersOf(hosts, { names: [name], hosting: true })
+    const query = { names: [name], hosting: true }
+    const answers = await this.#answersOf(hosts, async (peer) => (await this.#answerOf(peer, query).agents) ?? [])
     return answers
       .flat()
       .flatMap((agent): readonly DeclaredOperation[] => (agent.name === name ? agent.operations : []))
@@ -184,7 +265,7 @@ export class Discovery {
   /** Gives a member from the directory the durations that a member of the view would have announced. Never rejects. */
   async fetchDurations(member: Member, source: string): Promise<void> {
     const { agent: name, locality, group } = member.target
-    const agents = await this.#answerOf(locality.peer, toQuery(source, { name }))
+    const agents = (await this.#answerOf(locality.peer, toQuery(source, { name })).agents) ?? []
     group.announceDurations(member, new Map(durationsOf(agents.find((agent) => agent.name === name)?.operations ?? [])))
   }
 
@@ -210,12 +291,21 @@ export class Discovery {
     this.#notice = { timer, at }
   }
 
-  async #collect(query: Query, details: ReadonlySet<string>): Promise<AgentDescription[]> {
+  /** Asks each host once, and leaves those that fail in `search.missing`. */
+  async #collect(search: Search): Promise<AgentDescription[]> {
+    const { query, details, acceptsLastKnown, missing } = search
     const { host, membership } = this.#components
     const outside = membership.crowded ? await Promise.all(lookupKeys(query).map((key) => this.#providers(key))) : []
     const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
-    const answers = await this.#answersOf(peers, query)
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+    const answers = await this.#answersOf(peers, async (peer) => {
+      missing.set(peer, undefined)
+      const answer = this.#answerOf(peer, query, !acceptsLastKnown)
+      const agents = await answer.agents
+      if (agents === undefined) missing.set(peer, answer.failure)
+      else missing.delete(peer)
+      return agents ?? (acceptsLastKnown ? answer.last?.agents : undefined) ?? []
+    })
+    if (this.#stopped) throw stoppedError()
     const agents = merge([...this.catalog.answer(query, host.peer), ...answers.flat()])
     if (details.size === 0) return agents
     const isWanted = ({ type, digest }: OperationDescription): boolean => digest !== undefined && details.has(type)
@@ -223,10 +313,19 @@ export class Discovery {
     for (const summary of agents.flatMap(({ operations }) => operations.filter(isWanted))) {
       found.set(summary.digest, originalOf(summary) ?? this.#details.get(summary.digest!))
     }
+    const isUnfilled = (digest: string): boolean => found.has(digest) && found.get(digest) === undefined
+    const offers = answers.map((answer) =>
+      answer.flatMap(({ operations }) => operations.filter(isWanted).map(({ digest }) => digest!))
+    )
     for (const [i, peer] of peers.entries()) {
-      const offered = answers[i]!.flatMap(({ operations }) => operations.filter(isWanted).map(({ digest }) => digest!))
-      await this.#fetchDetails(peer, query, offered, found)
+      if (missing.has(peer) || !offers[i]!.some(isUnfilled)) continue
+      missing.set(peer, undefined)
+      await this.#fetchDetails(peer, query, offers[i]!, found)
+      missing.delete(peer)
     }
+    // Another host may have supplied the details that one has failed to.
+    for (const [i, peer] of peers.entries())
+      if (!missing.has(peer) && offers[i]!.some(isUnfilled)) missing.set(peer, undefined)
     return agents.map((agent) => ({
       ...agent,
       operations: agent.operations.map((operation) => found.get(operation.digest) ?? operation)
@@ -234,11 +333,14 @@ export class Discovery {
   }
 
   /** The answer of each peer, without the agents that it may not host. */
-  #answersOf(peers: readonly string[], query: Query): Promise<AgentDescription[][]> {
+  #answersOf(
+    peers: readonly string[],
+    ask: (peer: string) => Promise<AgentDescription[]>
+  ): Promise<AgentDescription[][]> {
     const limiter = new Limiter(CONCURRENCY)
     return Promise.all(
       peers.map(async (peer) => {
-        const agents = await limiter.run(() => this.#answerOf(peer, query))
+        const agents = await limiter.run(() => ask(peer))
         return agents.filter(({ name }) => this.#components.authority.mayHost(name, peer))
       })
     )
@@ -297,36 +399,44 @@ export class Discovery {
     return peers
   }
 
-  #answerOf(peer: string, query: Query): Promise<AgentDescription[]> {
+  /** A failure is cached too, unless the caller `retries`. */
+  #answerOf(peer: string, query: Query, retries = false): CachedAnswer {
     const { clock, emit } = this.#components
     const key = peer + JSON.stringify(query)
     const digest = this.#digestOf(peer)
     const known = this.#cache.get(key)
-    const hasRecovered = known?.hasFailed === true && !this.#unanswered.has(peer)
-    if (known !== undefined && known.digest === digest && known.expires > clock.monotonic() && !hasRecovered)
-      return known.agents
+    const isRetried = known?.failure !== undefined && ((retries && digest !== undefined) || !this.#unanswered.has(peer))
+    if (known !== undefined && known.digest === digest && known.expires > clock.monotonic() && !isRetried) return known
     const agents = this.#links
       .ask(peer, query)
       .then((bytes) => {
         this.#unanswered.delete(peer)
         if (digest === undefined) entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
         if (this.#cache.get(key) === entry) this.#cache.set(key, entry, bytes.length, clock.monotonic())
-        return decodeAnswer(bytes, this.#decodeShared).filter((agent) => satisfies(agent, query))
+        const agents = decodeAnswer(bytes, this.#decodeShared).filter((agent) => satisfies(agent, query))
+        if (digest !== undefined) entry.last = { agents, bytes: bytes.length }
+        return agents
       })
       .catch((error: unknown) => {
+        const isRepeat = retries && this.#unanswered.has(peer)
         this.#unanswered.add(peer)
-        entry.hasFailed = true
+        entry.failure = error
         entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
         // Provider records outlive their nodes, so a failure outside the view is routine.
-        if (this.#stopped || this.#digestOf(peer) === undefined) return []
-        emit({ kind: 'discovery-failed', peer, message: describeThrown(error) })
+        if (this.#stopped || this.#digestOf(peer) === undefined) return undefined
+        if (!isRepeat) emit({ kind: 'discovery-failed', peer, message: describeThrown(error) })
         this.#notify(UNVERIFIED_TTL_MS)
-        return []
+        return undefined
       })
-    const entry: CachedAnswer = { digest, agents, expires: Number.POSITIVE_INFINITY }
+    const entry: CachedAnswer = {
+      digest,
+      agents,
+      last: digest === undefined ? undefined : known?.last,
+      expires: Number.POSITIVE_INFINITY
+    }
     // The weight includes an allowance for the entry itself.
-    this.#cache.set(key, entry, key.length + 1_024, clock.monotonic())
-    return agents
+    this.#cache.set(key, entry, key.length + 1_024 + (entry.last?.bytes ?? 0), clock.monotonic())
+    return entry
   }
 
   /** Each caller has its own answer, but what is equal in two answers is kept once. */
@@ -338,6 +448,19 @@ export class Discovery {
       const shared = operations.map((each) => this.#operations.intern(scope + JSON.stringify(each), () => each))
       return { ...agent, operations: shared }
     })
+}
+
+/** Whether an announced instance could be in the result. Announcements have no tags, and may have no types. */
+function mayMatch({ name, operations }: NamedInstance, { names, type }: Query): boolean {
+  if (operations?.size === 0 || names?.some((pattern) => matches(pattern, name)) === false) return false
+  if (type === undefined || operations === undefined) return true
+  return [type, '*'].some(
+    (one) => operations.has(operationId('handle', one)) || operations.has(operationId('receive', one))
+  )
+}
+
+function isTooLarge(failure: unknown): boolean {
+  return [failure, propertyOf(failure, 'cause')].some((error) => propertyOf(error, 'code') === 'ERR_LIMIT')
 }
 
 function toQuery(source: string | undefined, query: DiscoveryQuery): Query {

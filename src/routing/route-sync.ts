@@ -230,7 +230,8 @@ function located(name: string, instance: string, record: Member['record']): Omit
   return { name, instance, peer: record.peer, host: record.name, region: record.region, zone: record.zone }
 }
 
-function agentOf(entry: Entry): { name: string; instance: string } | undefined {
+/** The instance that an entry announces, if any. */
+export function agentOf(entry: Entry): { name: string; instance: string } | undefined {
   return entry.value === undefined ? undefined : parse(entry.key)
 }
 

@@ -49,15 +49,16 @@ describe('discovery', () => {
     assert.deepEqual(summary(await caller.discover()), ['a x1 pick', 'b x1 pick', 'c x1 pick'])
   })
 
-  it('answers from the cache, omits a silent node and recovers', async () => {
+  it('answers from the cache, names a silent node and recovers', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 2 })
     const node = mesh.nodes[1]!
     await mesh.nodes[0]!.agent(greeter, { handle })
     await node.discover()
     mesh.partition([0], [1])
     assert.equal((await node.discover()).length, 1)
-    await assert.rejects(node.discover({ tag: 'demo' }, { timeout: 10 }), { code: 'ERR_TIMEOUT' })
-    assert.deepEqual(await node.discover({ tag: 'demo' }), [])
+    const silent = { code: 'ERR_TIMEOUT', details: { peers: [String(mesh.nodes[0]!.peerId)] } }
+    await assert.rejects(node.discover({ tag: 'demo' }, { timeout: 10 }), silent)
+    await assert.rejects(node.discover({ tag: 'demo' }), silent)
     mesh.heal()
     await mesh.advance(30_000)
     assert.equal((await node.discover({ tag: 'demo' })).length, 1)

@@ -8,6 +8,7 @@ import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check
 import { receivedTrace } from '../../../protocols/envelope/message/trace.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import { findOnceHosted } from '../../agent/agent.ts'
+import { lastKnown } from '../../contracts/last-known.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
 import { isExposed } from '../expose.ts'
 import type { GatewayComponents } from '../gateway.ts'
@@ -149,7 +150,7 @@ export class A2aMount implements HttpMount {
     const { expose } = this.#config
     const names = new Set(expose.filter((pattern) => !/[*>]/.test(pattern)))
     const hasPatterns = expose.some((pattern) => !names.has(pattern))
-    for (const { name, operations } of hasPatterns ? await caller.agent('/a2a').discover() : []) {
+    for (const { name, operations } of hasPatterns ? await caller.agent('/a2a').discover(lastKnown({})) : []) {
       if (operations.length > 0 && isExposed(expose, name)) names.add(name)
     }
     if (names.size === 1) return encodeURIComponent([...names][0]!)
@@ -185,7 +186,7 @@ function bodyOf(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
 /** Waits while the session's agent is placed and has no host, or its hosts are reconnecting. */
 function describe({ proxy, agent, signal }: Session): Promise<AgentDescription | undefined> {
   return findOnceHosted(proxy, {
-    find: async () => (await proxy.discover({ name: agent })).find(({ name }) => name === agent),
+    find: async () => (await proxy.discover(lastKnown({ name: agent }))).find(({ name }) => name === agent),
     concerns: (name) => name === agent,
     signal
   })

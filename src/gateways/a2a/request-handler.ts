@@ -21,6 +21,7 @@ import {
   UnsupportedOperationError
 } from '@a2a-js/sdk/errors'
 import type { A2ARequestHandler, ServerCallContext } from '@a2a-js/sdk/server'
+import { lastKnown } from '../../contracts/last-known.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { localTaskWarning } from '../tasks/deployment.ts'
 import { cardOf } from './card.ts'
@@ -234,7 +235,7 @@ export class MeshRequestHandler implements A2ARequestHandler {
 
   async #start(request: SendMessageRequest, record: TaskRecord, session: Session): Promise<Accepted | undefined> {
     const name = session.agent
-    const agent = (await session.proxy.discover({ name })).find((each) => each.name === name)
+    const agent = (await session.proxy.discover(lastKnown({ name }))).find((each) => each.name === name)
     if (agent === undefined) {
       throw new UnsupportedOperationError(`ERR_NO_RESPONDERS: Agent "${name}" is not running, or you may not call it.`)
     }
@@ -273,7 +274,7 @@ async function cancelRemote({ agent, skill, task, remote }: TaskRecord, { proxy,
   if (!remote?.taskId) return
   const options = { type: skill, trace, key: task.contextId, subject: task.contextId, timeout: CANCEL_TIMEOUT_MS }
   try {
-    if (!(await proxy.discover({ name: agent })).some((each) => each.name === agent && isRelay(each))) return
+    if (!(await proxy.discover(lastKnown({ name: agent }))).some((each) => each.name === agent && isRelay(each))) return
     await proxy.request(agent, undefined, { ...options, extensions: { [Extension.cancel]: remote.taskId } })
   } catch {
     // The relay's node reports a failure as that of a handler.

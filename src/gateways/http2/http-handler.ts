@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
+import { lastKnown } from '../../contracts/last-known.ts'
 import { CallsInFlight } from '../calls-in-flight.ts'
 import type { GatewayComponents, MeshNeed } from '../gateway.ts'
 import type { RefusalReporter } from '../refusal-reporter.ts'
@@ -164,7 +165,7 @@ export class HttpHandler {
 
   async #describe(exchange: HttpExchange, caller: string): Promise<void> {
     this.#calls.assertAccepting()
-    const agents = await this.#proxies.as(caller, '/openapi.json').discover()
+    const agents = await this.#proxies.as(caller, '/openapi.json').discover(lastKnown({}))
     const { config, publicUrl } = this.#options
     const document = openApiDocument(hasCredentials(config), agents, publicUrl.baseOf(exchange), config.oauth?.issuer)
     exchange.answer(200, { ...JSON_BODY, 'cache-control': 'no-store' }, JSON.stringify(document))

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { Client as ClientV1 } from '@modelcontextprotocol/sdk/client/index.js'
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js'
+import type { Query } from '../../../protocols/discovery/messages.ts'
+import { Catalog } from '../../../src/contracts/catalog.ts'
 import type { Node, NodeOptions } from '../../../src/index.ts'
 import { until } from '../../kit/until.ts'
 import { HTTP, INFO, Scope, toolNames, urlOf } from './kit.ts'
@@ -78,6 +80,32 @@ describe('the lists of a hosted MCP server', () => {
       described.map(({ type, input }) => [type, input?.type]),
       [['op7', 'object']]
     )
+  })
+
+  it('stay available while a host does not answer, although discover() fails', async () => {
+    server.tools = Array.from({ length: 400 }, apiTool)
+    const host = await hostWith({})
+    const gateway = await gatewayTo(host)
+    await host.agent('greeter', { handle: { greet: () => 'hello' } })
+    const list = async (): Promise<number> => (await post(gateway, 'tools/list', {})).result.tools.length
+    await until('the summaries', async () => (await gateway.discover({ name: 'api' })).length === 1)
+    const { answer } = Catalog.prototype
+    let fails = ({ digests }: Query): boolean => digests !== undefined
+    Catalog.prototype.answer = function (query, peer) {
+      if (fails(query) && answer.call(this, query, peer).length > 0) throw new Error('broken')
+      return answer.call(this, query, peer)
+    }
+    using _ = { [Symbol.dispose]: () => void (Catalog.prototype.answer = answer) }
+    const silent = { code: 'ERR_TIMEOUT', details: { peers: [String(host.peerId)] } }
+    await assert.rejects(gateway.discover({ name: 'api', details: ['op7'] }, { timeout: 700 }), silent)
+
+    fails = () => false
+    const listed = await list()
+    assert.ok(listed >= 400)
+    fails = () => true
+    await host.agent('second', { handle: { greet: () => 'hello' } })
+    await assert.rejects(gateway.discover({}, { timeout: 700 }), silent)
+    assert.equal(await list(), listed)
   })
 
   it('may have any number of pages, exceed a message, or run in a circle [slow]', async () => {

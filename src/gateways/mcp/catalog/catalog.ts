@@ -7,6 +7,7 @@ import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import { Interner } from '../../../base/interner.ts'
 import type { Clock } from '../../../base/ports.ts'
+import { lastKnown } from '../../../contracts/last-known.ts'
 import { digestOf } from '../../../contracts/summaries.ts'
 import type { AgentDescription, OperationDescription } from '../../../contracts/types.ts'
 import { isExposed } from '../../expose.ts'
@@ -154,13 +155,13 @@ export class Catalog {
   async #detailed(tools: MeshTool[]): Promise<MeshTool[]> {
     const details = tools.filter(({ digest }) => digest !== undefined).map(({ type }) => type)
     if (details.length === 0) return tools
-    return withDetails(tools, await this.agent().discover({ name: [...this.#expose], details }))
+    return withDetails(tools, await this.agent().discover(lastKnown({ name: [...this.#expose], details })))
   }
 
   async #refresh(): Promise<Snapshot> {
     const sequence = ++this.#started
     this.#isStale = false
-    const found = await this.agent().discover({ name: [...this.#expose] })
+    const found = await this.agent().discover(lastKnown({ name: [...this.#expose] }))
     const previous = this.#snapshot
     if (previous !== undefined && sequence < this.#applied) return previous
     const agents = found.filter(({ name }) => isExposed(this.#expose, name))
