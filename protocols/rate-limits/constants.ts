@@ -32,6 +32,8 @@ export const RETRY = 500
 export const MAX_RESERVED = 0.5
 /** The most failed nodes that an entry lists. In a full view, their shares add up to `MAX_RESERVED`. */
 export const MAX_WITHHELD = 256
+/** How long a failed node's share is passed on, at most, in ms. */
+export const MAX_WITHHELD_MS = 7 * 86_400_000
 
 /** Frame kinds. None consumes credit. */
 export const Kind = {

@@ -63,7 +63,7 @@ export const structures: readonly Target[] = [
     burst: 20,
     life: 1,
     since: 7,
-    reserved: 0.25,
+    reserved: [{ node: 1, mark: 2, share: 0.25, until: 7 }],
     informed: true
   }),
   structure('overlay stored copy', readStoredEntry, { keep: 1_000, until: 7, asOf: 5, progress: 3 }),

@@ -1,7 +1,6 @@
 /** Tracks the participants of a distributed rate limit, and derives its owner, its quota and the size of each share. */
 
-import { MAX_ABSENCE_MS } from '../../../protocols/overlay/stored-copies.ts'
-import { MAX_DEPARTED, MAX_RESERVED, MAX_WITHHELD } from '../../../protocols/rate-limits/constants.ts'
+import { MAX_DEPARTED, MAX_RESERVED, MAX_WITHHELD, MAX_WITHHELD_MS } from '../../../protocols/rate-limits/constants.ts'
 import type { Quota, Reservation } from '../../../protocols/rate-limits/messages.ts'
 import { hashText, memberHash } from '../../base/core/hash.ts'
 import type { LeaseBucketOptions, Participation } from './lease-types.ts'
@@ -157,7 +156,7 @@ export class LimitParticipants {
     if (left) this.#addDeparted(sharer.mark)
     else if (!this.#departed.has(sharer.mark)) {
       const keep = Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
-      const until = Math.floor(this.#options.wallTime() + Math.min(keep, MAX_ABSENCE_MS))
+      const until = Math.floor(this.#options.wallTime() + Math.min(keep, MAX_WITHHELD_MS))
       const times = { lostAt: now, forgetAt: now + keep, until }
       const lost = { ...sharer, ...times, departure: this.#sequence++, share: 1 / this.#count }
       this.#lost.set(peer, lost)
@@ -229,9 +228,9 @@ export class LimitParticipants {
     const present = new Set(live.map(({ node }) => node))
     // The margin allows for skew, and keeps a wrong clock from making a reservation permanent.
     const holds = ({ node, mark, until }: Reservation[number]): boolean =>
-      !present.has(node) && !this.#departed.has(mark) && until > now && until <= now + 2 * MAX_ABSENCE_MS
+      !present.has(node) && !this.#departed.has(mark) && until > now && until <= now + 2 * MAX_WITHHELD_MS
     const known = [this.#inherited, ...live.map(({ reserved = [] }) => reserved)]
-    this.#inherited = known.map((reservation) => reservation.filter(holds)).reduce(largerOf)
+    this.#inherited = known.map((reservation): Reservation => reservation.filter(holds)).reduce(largerOf)
     return Math.min(...this.#inherited.map(({ until }) => until - now))
   }
 
