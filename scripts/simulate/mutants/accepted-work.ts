@@ -51,7 +51,49 @@ export const acceptedWork: readonly Mutant[] = [
     find: 'const next = this.#sources.next(holders, isArriving ? source : undefined, this.#ahead()?.peer)',
     replace: "const next = { kind: 'ready' }"
   },
+  {
+    ...ACCEPTED,
+    name: 'a map is still ready after a sleep',
+    file: 'src/gossip/map-sync.ts',
+    find: 'if (!membership.isJoined || membership.joins !== this.#mergedInJoin) return true',
+    replace: ''
+  },
+  {
+    ...ACCEPTED,
+    name: 'a map is ready from an older copy while the newest is away',
+    file: 'src/gossip/map-holders.ts',
+    find: 'holder.progress <= progress',
+    replace: 'progress > 0'
+  },
+  {
+    ...ACCEPTED,
+    name: 'the holders of a map announce its progress only when they stop',
+    file: 'src/gossip/copy-announcer.ts',
+    find: 'others < savedProgress && others <= this.#others',
+    replace: 'false'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a restarted node announces a stored map without its progress',
+    file: 'src/gossip/maps.ts',
+    find: 'holdAt(ENTRY_PREFIX + id, progress)',
+    replace: 'holdAt(ENTRY_PREFIX + id, 1)'
+  },
+  {
+    ...ACCEPTED,
+    name: 'an older copy of a map passes the newest by writes of its own',
+    file: 'src/gossip/shared-map.ts',
+    find: 'this.isLoaded && this.#c.isCurrent()',
+    replace: 'this.isLoaded'
+  },
   // A graceful stop loses nothing.
+  {
+    ...ACCEPTED,
+    name: 'the last replica of a map stops without an error',
+    file: 'src/gossip/map-sync.ts',
+    find: 'allAreEnding ? map.unseen : map.state.size',
+    replace: 'allAreEnding ? map.unseen : map.unseen'
+  },
   {
     ...ACCEPTED,
     name: 'a stop does not count the delayed messages that it abandons',

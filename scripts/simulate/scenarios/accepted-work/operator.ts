@@ -27,6 +27,7 @@ export class Operator {
     for (const episode of this.#plan.episodes) {
       await this.#pause(2_000, 8_000)
       if (episode.kind === 'sleep') await this.#sleep(episode)
+      else if (episode.kind === 'turns') await this.#turns(episode)
       else if (episode.kind === 'deploy') await this.#deploy()
       else await this.#coldStart()
     }
@@ -65,24 +66,65 @@ export class Operator {
     const sleepers = this.#cluster.active.filter(({ host }) => hosts.includes(host))
     await Promise.all(sleepers.map((process) => this.#workload.burst(process)))
     const wakings = sleepers.map(async (process) => {
-      this.faults++
-      const wake = this.#cluster.suspend(process, this.#chance.happens(0.5))
+      const wake = this.#suspend(process)
       await this.#cluster.world.sleep(ms * this.#chance.between(0.9, 1))
-      wake()
-      await this.#workload.burst(process)
+      await wake()
     })
     await Promise.all([...wakings, deploys && this.#pause(100, Math.min(ms, 30_000)).then(() => this.#deploy())])
   }
 
+  /** Returns the call that wakes the process. */
+  #suspend(process: Process): () => Promise<void> {
+    this.faults++
+    const wake = this.#cluster.suspend(process, this.#chance.happens(0.5))
+    return () => {
+      wake()
+      return this.#workload.woken(process)
+    }
+  }
+
+  async #turns({ first, second }: Episode & { kind: 'turns' }): Promise<void> {
+    const firstReturns = await this.#leave([first])
+    await this.#pause(1_000, 6_000)
+    await Promise.all(this.#cluster.active.map((process) => this.#workload.burst(process)))
+    await this.#pause(2_000, 8_000)
+    const secondReturn = await this.#leave(second)
+    await this.#pause(2_000, 15_000)
+    await firstReturns()
+    await this.#pause(2_000, 20_000)
+    await secondReturn()
+  }
+
+  /** The hosts all sleep or all stop. A stopped one may run once more, as a relay. Resolves with the call that brings them back. */
+  async #leave(hosts: readonly number[]): Promise<() => Promise<unknown>> {
+    const processes = this.#cluster.active.filter(({ host }) => hosts.includes(host))
+    if (this.#chance.happens(0.4)) {
+      const wakes = processes.map((process) => this.#suspend(process))
+      return () => Promise.all(wakes.map((wake) => wake()))
+    }
+    await Promise.all(processes.map((process) => this.#stop(process)))
+    if (this.#chance.happens(0.4)) await Promise.all(hosts.map((host) => this.#runBriefly(host, true, 1_000)))
+    return () => Promise.all(hosts.map((host) => this.#start(host)))
+  }
+
   /** Some processes are short scripts, which make their calls and stop before the lasting process starts. */
   async #start(host: number): Promise<void> {
+    const isRelay = host === this.#plan.relay
+    while (this.#chance.happens(SCRIPT_SHARE)) await this.#runBriefly(host, isRelay, 10)
+    await this.#launch(host, isRelay)
+  }
+
+  async #runBriefly(host: number, isRelay: boolean, leastMs: number): Promise<void> {
+    const process = await this.#launch(host, isRelay)
+    await this.#pause(leastMs, 3_000)
+    await this.#stop(process)
+  }
+
+  async #launch(host: number, isRelay: boolean): Promise<Process> {
     this.faults++
     const process = await this.#cluster.start(host)
-    this.#workload.launch(process)
-    if (!this.#chance.happens(SCRIPT_SHARE)) return
-    await this.#pause(10, 3_000)
-    await this.#stop(process)
-    await this.#start(host)
+    this.#workload.launch(process, isRelay)
+    return process
   }
 
   async #stop(process: Process): Promise<void> {

@@ -10,14 +10,23 @@ export interface HostPlan {
   readonly expect: number | undefined
 }
 
-/** `deploy` replaces processes one by one, and `cold-start` stops them all before it starts any. In a `sleep`, one host sleeps or all but one do. */
+/**
+ * `deploy` replaces processes one by one, and `cold-start` stops them all before it starts any. In a `sleep`, one host
+ * sleeps or all but one do. In `turns`, the `first` host leaves, the `second` hosts leave later, and they return in the
+ * same order. So only the host that stays can tell the first one what it has missed.
+ */
 export type Episode =
   | { readonly kind: 'deploy' | 'cold-start' }
   | { readonly kind: 'sleep'; readonly hosts: readonly number[]; readonly ms: number; readonly deploys: boolean }
+  | { readonly kind: 'turns'; readonly first: number; readonly second: readonly number[] }
 
 export interface Plan {
   readonly topology: 'seed' | 'chain' | 'mutual'
   readonly hosts: readonly HostPlan[]
+  /** The host whose processes open no optional pattern, if there is one. */
+  readonly relay: number | undefined
+  /** The probability that any other process leaves out an optional pattern. */
+  readonly skipShare: number
   readonly episodes: readonly Episode[]
 }
 
@@ -36,13 +45,19 @@ export function drawPlan(chance: SeededRandom, needsVoters: boolean): Plan {
     }
     return { hasDisk, bootstrap: lists[topology], expect: host < candidates ? expect : undefined }
   })
+  const relay = chance.happens(0.5) ? chance.pick(indexes) : undefined
   const episodes = Array.from({ length: 1 + chance.below(2) }, (): Episode => {
-    const kind = chance.pick(['deploy', 'deploy', 'cold-start', 'sleep', 'sleep'] as const)
+    const kind = chance.pick(['deploy', 'deploy', 'cold-start', 'sleep', 'sleep', 'turns', 'turns'] as const)
+    if (kind === 'turns') {
+      const stays = relay ?? chance.pick(indexes)
+      const [first, ...second] = chance.shuffled(indexes.filter((host) => host !== stays))
+      return { kind, first: first!, second }
+    }
     if (kind !== 'sleep') return { kind }
     const sleepers = chance.shuffled(indexes).slice(0, chance.happens(0.7) ? 1 : -1)
     return { kind, hosts: sleepers, ms: drawSleep(chance), deploys: chance.happens(0.6) }
   })
-  return { topology, hosts, episodes }
+  return { topology, hosts, relay, skipShare: chance.pick([0, 0, 0.3]), episodes }
 }
 
 /** The ranges lie on either side of the timeouts of 5 s, 60 s and 10 minutes. Long sleeps are costly, and so rare. */

@@ -13,6 +13,8 @@ import type { Process } from './process.ts'
 
 /** The generator and the checker of one pattern. It sees call results and its own handlers, and no event or log. */
 export interface Pattern {
+  /** Whether a process may run without it. Such a process launches the pattern only after the last episode. */
+  readonly isOptional?: boolean
   /** The pattern's part of a process's start-up. */
   launch(process: Process): Promise<unknown>
   /** Makes a random call. Once the program is calm, a good call must succeed. */
@@ -21,6 +23,8 @@ export interface Pattern {
   probe?(process: Process, client: Agent): Promise<unknown>
   /** Observes the processes, a few times a second and before each stop. */
   sample?(): void
+  /** Called when a process that has launched the pattern wakes. */
+  woken?(process: Process): Promise<unknown>
   /** Called just before `stop()`. */
   stopping?(process: Process): void
   /** Yields the effects that are still missing. They must all arrive once the mesh is calm. */

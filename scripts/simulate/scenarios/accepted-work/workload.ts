@@ -21,8 +21,10 @@ export class Workload {
   readonly #program: Program
   readonly #patterns: readonly Pattern[]
   readonly #clients = new Map<Process, Agent>()
-  /** The processes that have finished their start-up. */
-  readonly #launched = new Set<Process>()
+  /** The patterns that each process has launched. */
+  readonly #used = new Map<Process, Set<Pattern>>()
+  /** The start-up steps that have not ended. */
+  readonly #starting = new Map<Promise<unknown>, Process>()
   #disturbedAt = 0
 
   constructor(sim: SimulationRun, cluster: Cluster, program: Program, patterns: readonly Pattern[]) {
@@ -33,18 +35,37 @@ export class Workload {
   }
 
   /** The program makes calls as soon as it has an agent. It does not wait for `node.ready()`. */
-  launch(process: Process): void {
-    const launches = this.#patterns.map((pattern) => pattern.launch(process))
+  launch(process: Process, isRelay: boolean): void {
+    const { chance, plan } = this.#program
+    this.#used.set(process, new Set())
+    for (const pattern of this.#patterns)
+      if (!pattern.isOptional || !(isRelay || chance.happens(plan.skipShare))) this.#use(pattern, process)
     const client = process.node.agent('client').then((agent) => {
       this.#clients.set(process, agent)
       return this.burst(process)
     })
-    const steps = [client, ...launches].map((step) =>
-      step.catch((error: MeshError) => {
-        if (!process.isStopping || error.code !== 'ERR_STOPPED') throw error
-      })
-    )
-    this.#background(Promise.all(steps).then(() => this.#launched.add(process)))
+    this.#startUp(process, client)
+  }
+
+  #use(pattern: Pattern, process: Process): void {
+    const used = this.#used.get(process)!
+    if (used.has(pattern)) return
+    used.add(pattern)
+    this.#startUp(process, pattern.launch(process))
+  }
+
+  #startUp(process: Process, step: Promise<unknown> | undefined): void {
+    if (step === undefined) return
+    this.#starting.set(step, process)
+    const ended = step.catch((error: MeshError) => {
+      if (!process.isStopping || error.code !== 'ERR_STOPPED') throw error
+    })
+    this.#background(ended.then(() => this.#starting.delete(step)))
+  }
+
+  woken(process: Process): Promise<void> {
+    for (const pattern of this.#used.get(process)!) this.#startUp(process, pattern.woken?.(process))
+    return this.burst(process)
   }
 
   /** Makes a few calls at once, as happens just after a start or just before a stop. */
@@ -70,6 +91,7 @@ export class Workload {
       if (active.length > 0 && chance.happens(0.8 * Math.min(1, BUSY_MS / (now - this.#disturbedAt))))
         this.#act(chance.pick(this.#patterns), chance.pick(active))
     }
+    for (const process of cluster.active) for (const pattern of this.#patterns) this.#use(pattern, process)
     await this.#settle(() => this.#unrecovered())
     await this.#settle(() => this.#unsettled())
     await this.#probe()
@@ -94,7 +116,8 @@ export class Workload {
     for (const process of active) {
       const apart = active.filter((other) => !contacts.areTogether(process, other, CALM_MS)).map(({ name }) => name)
       if (apart.length > 0) yield new Violation('the processes form one mesh', { process: process.name, apart })
-      if (!this.#launched.has(process)) yield new Violation('every start-up ends', { process: process.name })
+      if ([...this.#starting.values()].includes(process))
+        yield new Violation('every start-up ends', { process: process.name })
     }
   }
 
@@ -127,7 +150,8 @@ export class Workload {
 
   #act(pattern: Pattern, process: Process): void {
     const client = this.#clients.get(process)
-    if (client !== undefined && process.isActive) this.#background(pattern.act(process, client))
+    if (client === undefined || !process.isActive) return
+    if (this.#used.get(process)!.has(pattern)) this.#background(pattern.act(process, client))
   }
 
   #background(work: Promise<unknown> | undefined): void {

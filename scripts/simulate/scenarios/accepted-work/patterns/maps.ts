@@ -1,7 +1,8 @@
 /**
  * A gossip map whose keys are each written once and deleted at most once. Writes and deletions reach every replica, and
  * outlive the process that made them. A deleted key does not return. After `ready` a replica has the existing keys, so a
- * default that the program fills in never replaces a setting.
+ * default that the program fills in never replaces a setting. After a restart or a sleep, `ready` also covers every
+ * change that the running processes could know of, even if all of its holders are away.
  */
 
 import type { GossipMap } from '../../../../../src/index.ts'
@@ -11,12 +12,18 @@ import type { Process } from '../process.ts'
 import type { Pattern, Program } from '../program.ts'
 
 const SETTING = 'model'
+/** A process that stands still for less than the failure timeout has not left the mesh, and its replica just lags. */
+const LAG_MS = 5_000 + SPREAD_MS
 
 interface Change {
   readonly by: Process
   readonly at: number
   /** When each replica was first seen to have the change. */
   readonly seen: Map<Process, number>
+  /** Since when each process could know that a disk has the change. */
+  readonly told: Map<Process, number>
+  /** The changes that its process lacked when it made this one, although it could know of them. */
+  readonly despite: readonly Change[]
 }
 
 interface Key {
@@ -32,13 +39,14 @@ interface Stop {
 }
 
 export class Maps implements Pattern {
+  readonly isOptional = true
   readonly #program: Program
   readonly #replicas = new Map<Process, GossipMap>()
   readonly #ready = new Set<Process>()
   readonly #keys = new Map<string, Key>()
   readonly #stops = new Map<Process, Stop>()
-  /** When a process last filled in the default. */
-  #defaultedAt = 0
+  /** The writes that have filled in the default. */
+  readonly #defaults: Change[] = []
 
   constructor(program: Program) {
     this.#program = program
@@ -53,10 +61,65 @@ export class Maps implements Pattern {
     this.#program.note(`the map of ${process.name} is ready with ${map.size} keys`)
     this.#replicas.set(process, map)
     this.#checkReady(process, map)
+    this.#checkFresh(process)
     this.#ready.add(process)
     if (map.has(SETTING)) return
+    this.#defaults.push(this.#newChange(process))
     map.set(SETTING, 'default')
-    this.#defaultedAt = this.#program.now
+  }
+
+  async woken(process: Process): Promise<void> {
+    await process.persist(() => this.#replicas.get(process)!.ready)
+    if (process.isStopping) return
+    this.#program.note(`the map of ${process.name} is ready again`)
+    this.#checkFresh(process)
+  }
+
+  #newChange(by: Process): Change {
+    const { now } = this.#program
+    const despite = this.#lackedBy(by).flatMap(([, change]) => (this.#couldKnow(by, change) ? change : []))
+    return { by, at: now, seen: new Map([[by, now]]), told: new Map(), despite }
+  }
+
+  /** The latest change of each key, if the replica does not show it. */
+  #lackedBy(process: Process): [string, Change][] {
+    const map = this.#replicas.get(process)!
+    return [...this.#keys].flatMap(([key, { write, deletion }]): [string, Change][] =>
+      map.has(key) === (deletion === undefined) ? [] : [[key, deletion ?? write]]
+    )
+  }
+
+  /** Whether the process has been told of the change, or would be by any process through which it can join. */
+  #couldKnow(process: Process, { seen, told }: Change): boolean {
+    const { contacts, processes, now } = this.#program
+    const isTold = (one: Process): boolean => (told.get(one) ?? now) < now - LAG_MS + SPREAD_MS
+    const holders = [...seen].flatMap(([holder, at]) => (holder.isActive && at < now - LAG_MS ? holder : []))
+    const knows = (one: Process): boolean =>
+      isTold(one) || holders.some((holder) => contacts.areTogether(holder, one, LAG_MS))
+    const others = processes.filter((other) => other !== process && other.stoppedAt > now && !other.isAsleep)
+    const hasMet = (other: Process): boolean =>
+      other.isActive && (contacts.wasThere(other, process) || contacts.wasThere(process, other))
+    return isTold(process) || (others.some(hasMet) && others.every(knows))
+  }
+
+  #checkFresh(process: Process): void {
+    const program = this.#program
+    program.contacts.sample()
+    const lacked = this.#lackedBy(process)
+    const isFirst = this.#ready.values().every((other) => other === process)
+    const changes = [...this.#keys.values()].flatMap(({ write, deletion }) => [write, deletion ?? []].flat())
+    const held = [...changes, ...this.#defaults].filter((one) => !lacked.some(([, change]) => change === one))
+    for (const [key, change] of lacked) {
+      if (!this.#couldKnow(process, change)) continue
+      // The processes that wait for a seed to found the mesh are no members of it yet.
+      if (program.excuse('separate-meshes', isFirst)) continue
+      const holders = [...change.seen.keys()]
+      const isRival = (other: Change): boolean =>
+        !other.despite.includes(change) && holders.some((holder) => holder.hasDisk && !hasStored(holder, other))
+      const isDiverged = !holders.some(({ isActive }) => isActive) && held.some(isRival)
+      const details = { key, on: process.name, holders: holders.map(({ name }) => name) }
+      program.must(program.excuse('diverged-copies', isDiverged), 'a ready map has the known changes', details)
+    }
   }
 
   /** The map must have what its own disk has stored, and what the awake replicas of the mesh hold or have stored. */
@@ -78,7 +141,7 @@ export class Maps implements Pattern {
   async act(process: Process): Promise<void> {
     const program = this.#program
     const map = this.#replicas.get(process)!
-    const change: Change = { by: process, at: program.now, seen: new Map([[process, program.now]]) }
+    const change = this.#newChange(process)
     const present = [...this.#keys].filter(([key, { deletion }]) => !deletion && key !== SETTING && map.has(key))
     const id = program.nextId()
     const isDeletion = present.length > 0 && program.chance.happens(0.4)
@@ -108,6 +171,23 @@ export class Maps implements Pattern {
           program.must(false, 'a deleted key does not return', { key, on: process.name })
       }
     }
+    for (const { write, deletion } of this.#keys.values()) this.#tell(deletion ?? write)
+  }
+
+  /** A process on a disk that has the change tells its contacts, and they tell theirs. */
+  #tell(change: Change): void {
+    const { contacts, processes, now } = this.#program
+    const { seen, told } = change
+    const active = processes.filter(({ isActive }) => isActive)
+    for (const [{ hasDisk, storage }, at] of seen) {
+      const holder = active.find((process) => hasDisk && process.storage === storage)
+      if (holder !== undefined && !told.has(holder)) told.set(holder, Math.max(at, holder.startedAt))
+    }
+    for (const [teller, since] of told) {
+      if (!teller.wasActive(now - SPREAD_MS, now) || since > now - SPREAD_MS) continue
+      for (const other of active)
+        if (!told.has(other) && contacts.areTogether(teller, other, SPREAD_MS)) told.set(other, now - SPREAD_MS)
+    }
   }
 
   stopping(process: Process): void {
@@ -125,7 +205,7 @@ export class Maps implements Pattern {
       if (new Set(values).size > 1) yield new Violation('the replicas of a map agree', details)
       const hasEffect = deletion === undefined ? typeof values[0] === 'number' : values[0] === undefined
       // `#checkReady` has found that the process which wrote the default could not know of the setting.
-      const isOverwritten = values[0] === 'default' && this.#defaultedAt > write.at - 1
+      const isOverwritten = values[0] === 'default' && this.#defaults.some(({ at }) => at > write.at - 1)
       if (hasEffect || this.#program.excuse('separate-meshes', isOverwritten) || this.#isExcused(change)) continue
       yield new Violation(deletion === undefined ? 'a write is not lost' : 'a deleted key does not return', details)
     }
@@ -147,4 +227,8 @@ export class Maps implements Pattern {
     )
     return program.excuse('abandoned', isReported) || program.excuse('last-copy', endedMesh)
   }
+}
+
+function hasStored({ storage }: Process, { seen }: Change): boolean {
+  return seen.keys().some((process) => process.storage === storage)
 }

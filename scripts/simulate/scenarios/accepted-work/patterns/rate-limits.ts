@@ -13,6 +13,7 @@ const USERS = ['ada', 'bob']
 const CROWD = 10_001
 
 export class RateLimits implements Pattern {
+  readonly isOptional = true
   readonly #program: Program
   /** The processes whose limit has been ready or has granted tokens. */
   readonly #members: Process[] = []

@@ -34,7 +34,8 @@ export class Requests implements Pattern {
       await ctx.commit([{ type: 'put', key: 'last', value: number }])
       return `${process.storage} ${number}`
     }
-    await process.node.agent('desk', { handle: { echo, ticket } })
+    // Each host issues its own series of tickets.
+    await process.node.agent('desk', { handle: { echo, ticket }, coordinated: false })
   }
 
   act(process: Process, client: Agent): Promise<unknown> {

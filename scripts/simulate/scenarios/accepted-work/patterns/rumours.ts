@@ -19,7 +19,9 @@ interface Spread {
 }
 
 export class Rumours implements Pattern {
+  readonly isOptional = true
   readonly #program: Program
+  readonly #listeners = new Set<Process>()
   readonly #spreads = new Map<number, Spread>()
   /** The processes that each stopping process had to account for. */
   readonly #expected = new Map<Process, readonly Process[]>()
@@ -29,6 +31,7 @@ export class Rumours implements Pattern {
   }
 
   async launch(process: Process): Promise<void> {
+    this.#listeners.add(process)
     void this.#listen(process)
   }
 
@@ -54,7 +57,7 @@ export class Rumours implements Pattern {
     const { error } = await program.call(origin, 'spread', id, () => origin.node.gossip.spread('news', id))
     if (error !== undefined) return
     spread.resolvedAt = program.now
-    spread.audience = program.contacts.expectedBy(origin)
+    spread.audience = program.contacts.expectedBy(origin).filter((other) => this.#listeners.has(other))
   }
 
   stopping(process: Process): void {
