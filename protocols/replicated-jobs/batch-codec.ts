@@ -7,6 +7,7 @@ import { type AttributeSet, checkReceived, MAX_SET_BYTES } from '../envelope/hea
 import { definitionOf } from '../envelope/header/header-encoder.ts'
 import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
 import type { Extra } from '../envelope/header/outgoing.ts'
+import { isGeneratedId } from '../envelope/message/id.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { malformed, readMap } from '../paged-groups/fields.ts'
 import { EACH_TENANT, MAX_ITEMS, MAX_TENANT_BYTES } from './constants.ts'
@@ -103,8 +104,8 @@ function readParent(input: ByteReader): Parent {
 }
 
 /** Keeps only the members that a submitter may set. */
-function extraOf({ time, traceparent, tracestate, extensions }: Record<string, unknown>): Extra {
+function extraOf({ time, traceparent, tracestate, extensions, serial }: Record<string, unknown>): Extra {
   const trace = (traceparent ?? tracestate) === undefined ? undefined : { traceparent, tracestate }
   checkReceived({ time, trace, extensions })
-  return { time, traceparent, tracestate, extensions } as Extra
+  return { time, traceparent, tracestate, extensions, ...(isGeneratedId(serial) && { serial }) } as Extra
 }

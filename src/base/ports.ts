@@ -263,7 +263,15 @@ export interface DeliveryLock {
 
 export interface LockWait extends WaitOptions {
   readonly timeout: number
-  readonly aliases?: readonly string[]
+}
+
+/** The names of one delivery in a group's log. It counts as handled if the log has any of them. */
+export interface DeliveryNames {
+  /** Names the lock too. A commit records this name and `serial`. */
+  readonly delivery: string
+  readonly serial?: string | undefined
+  /** The name that 0.1.0 recorded. */
+  readonly former?: string
 }
 
 /** One atomic commit to the replicated log. */
@@ -293,10 +301,10 @@ export interface SharedValue {
 export interface Coordinator {
   /** A coordinator whose calls outlast their timeouts, and wait for a quorum until the run's signal is aborted. */
   during(run: { readonly signal: AbortSignal }): Coordinator
-  /** Waits up to `timeout` ms for the lock. `aliases` are other names under which the delivery may be recorded. */
-  acquire(delivery: string, options: LockWait): Promise<DeliveryLock>
+  /** Waits up to `timeout` ms for the lock. */
+  acquire(names: DeliveryNames, options: LockWait): Promise<DeliveryLock>
   /** The caller must hold the delivery's lock. Rejects with `ERR_GAP` if the log no longer covers it. */
-  delivered(delivery: string): Promise<boolean>
+  delivered(names: DeliveryNames): Promise<boolean>
   /** Recording a delivery also releases its lock. Rejects with `ERR_CONFLICT`. */
   record(step: CoordinatedStep): Promise<void>
   read(key: string, lock: DeliveryLock | undefined): Promise<SharedValue>

@@ -1,7 +1,7 @@
 /** Implements coordinated delivery and shared agent state on a consensus group. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import type { CoordinatedStep, Coordinator, DeliveryLock, LockWait, SharedValue } from '../base/ports.ts'
+import type { CoordinatedStep, Coordinator, DeliveryLock, DeliveryNames, LockWait, SharedValue } from '../base/ports.ts'
 import type { Consistency, Wait } from './client/types.ts'
 import { lockOf } from './core/state/delivery-log.ts'
 import type { GroupEvent } from './events.ts'
@@ -44,7 +44,8 @@ export class GroupCoordinator implements Coordinator {
     return new GroupCoordinator(this.#components, run)
   }
 
-  async acquire(delivery: string, { aliases = [], ...wait }: LockWait): Promise<DeliveryLock> {
+  async acquire(names: DeliveryNames, wait: LockWait): Promise<DeliveryLock> {
+    const { delivery } = names
     // An unlimited wait expects another holder, so it is not reported as a stall.
     const lease =
       this.#run === undefined || wait.timeout === Number.POSITIVE_INFINITY
@@ -53,7 +54,7 @@ export class GroupCoordinator implements Coordinator {
             const timer = this.#components.clock.after(TIMEOUT_MS, overdue!)
             return this.#lock(delivery, { signal, timeout: Number.POSITIVE_INFINITY }).finally(() => timer.cancel())
           })
-    return new HeldDelivery(await lease, aliases)
+    return new HeldDelivery(await lease, names)
   }
 
   #lock(delivery: string, { signal, timeout }: LockWait): Promise<LockLease> {
@@ -73,8 +74,9 @@ export class GroupCoordinator implements Coordinator {
     )
   }
 
-  delivered(delivery: string): Promise<boolean> {
-    return this.#ask({ delivered: delivery }, 'session') as Promise<boolean>
+  async delivered({ delivery, serial, former }: DeliveryNames): Promise<boolean> {
+    const names = [delivery, serial, former].filter((name) => name !== undefined)
+    return (await Promise.all(names.map((delivered) => this.#ask({ delivered }, 'session')))).includes(true)
   }
 
   /**
@@ -84,8 +86,9 @@ export class GroupCoordinator implements Coordinator {
   async record({ delivery, lock, reads, changes }: CoordinatedStep): Promise<void> {
     const held = lock as HeldDelivery | undefined
     const update = { reads: [...reads], changes: changes.map(({ key, value }) => [key, value]) }
+    const serial = held?.names.serial && { serial: held.names.serial }
     const propose = (): Promise<unknown> => {
-      const step = delivery === undefined ? update : { delivery, token: held?.lease.token, ...update }
+      const step = delivery === undefined ? update : { delivery, ...serial, token: held?.lease.token, ...update }
       return this.#wait("Committing the agent's state", (wait) =>
         this.#components.client.propose('deliveries', { step }, wait)
       )
@@ -109,7 +112,7 @@ export class GroupCoordinator implements Coordinator {
     if (signal?.aborted !== false) return false
     held.lease.gone()
     held.lease = await this.#lock(delivery, { signal, timeout: TIMEOUT_MS })
-    return !(await Promise.all([delivery, ...held.aliases].map((name) => this.delivered(name)))).includes(true)
+    return !(await this.delivered(held.names))
   }
 
   async read(key: string, lock: DeliveryLock | undefined): Promise<SharedValue> {
@@ -160,11 +163,11 @@ function consistencyFor(lock: DeliveryLock | undefined): Consistency {
 
 class HeldDelivery implements DeliveryLock {
   lease: LockLease
-  readonly aliases: readonly string[]
+  readonly names: DeliveryNames
 
-  constructor(lease: LockLease, aliases: readonly string[]) {
+  constructor(lease: LockLease, names: DeliveryNames) {
     this.lease = lease
-    this.aliases = aliases
+    this.names = names
   }
 
   /** Does not wait, because the lock expires if the release fails. */

@@ -5,6 +5,7 @@ import { MeshError } from '../../errors.ts'
 import { decodeUtf8 } from '../bytes/utf8.ts'
 import { Cursor } from '../bytes/varint.ts'
 import { MAX_COMPRESSIBLE } from '../constants.ts'
+import { isGeneratedId } from '../message/id.ts'
 import { isForged } from '../message/source.ts'
 import { receivedTrace } from '../message/trace.ts'
 import { AttributeCache } from './attribute-cache.ts'
@@ -175,6 +176,7 @@ function checkExtra(extra: Extra): Extra {
     extensions
   })
   if (extra.sequence !== undefined) checkPlace(extra)
+  if (extra.serial !== undefined && !isGeneratedId(extra.serial)) throw new MeshError('ERR_MALFORMED', 'invalid serial')
   checkJob(extra)
   if (traceparent !== undefined && receivedTrace(traceparent) === undefined) delete extra.traceparent
   if (tracestate !== undefined && receivedTrace(SOME_TRACE, tracestate)?.tracestate === undefined) {

@@ -18,6 +18,8 @@ export interface Extra {
   key?: string | undefined
   hops?: number | undefined
   deadline?: number | undefined
+  /** A generated id that an exactly-once message has besides its caller's id, for a group's delivery log. */
+  serial?: string | undefined
   /** True if the message is a replayed dead letter. */
   replayed?: boolean | undefined
   /** True if the message is a replicated job that has stored steps. */

@@ -65,6 +65,10 @@ export function parseId(id: string): CompactId | undefined {
   return { ms: parseInt(id.slice(0, 8) + id.slice(9, 13), 16), counter, lineage: id[19] + id.slice(26) }
 }
 
+export function isGeneratedId(value: unknown): value is string {
+  return typeof value === 'string' && CANONICAL.test(value)
+}
+
 export function isLineage(text: string): boolean {
   return LINEAGE.test(text)
 }

@@ -13,7 +13,7 @@ import { checkArguments, markAndRethrow } from '../../messaging/wrong-argument.t
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { SendingRun } from '../cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
-import { jobDeliveryName } from '../state/delivery-names.ts'
+import { jobDeliveryNames } from '../state/delivery-names.ts'
 import type { CommitGuard, Transaction } from '../state/transaction.ts'
 import type { AgentState, CommitOptions, Context, StateChange } from '../types.ts'
 import { INTERRUPTED, RETURNED, type RunOwner, type WorkItem } from '../work-item.ts'
@@ -454,7 +454,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
   /** The first commit of the run records the job in the group's delivery log. Later ones only change the state. */
   async #storeOnce(job: JobOutput, coordinator: Coordinator, store: Parameters<CommitGuard>[0]): Promise<void> {
     const { message, signal } = this.call
-    const names = [jobDeliveryName(this.#host.name, message)] as const
+    const names = jobDeliveryNames(this.#host.name, message)
     const stored = this.#isRecorded.then((isRecorded) =>
       isRecorded
         ? store().then(() => true)

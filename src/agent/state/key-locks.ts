@@ -235,7 +235,7 @@ class ReplicatedKeyLocks extends KeyLocks {
   }
 
   protected acquire(name: string, signal: AbortSignal): Promise<DeliveryLock> {
-    return this.#coordinator.acquire(name, { signal, timeout: Number.POSITIVE_INFINITY })
+    return this.#coordinator.acquire({ delivery: name }, { signal, timeout: Number.POSITIVE_INFINITY })
   }
 
   protected override mark(): Promise<void> {

@@ -136,11 +136,13 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Send less, or raise limits.messageBytes on all nodes.`)
     }
     const extensions = overrides?.extra?.extensions
-    const extra = (time ?? trace ?? extensions) && {
+    const serial = draft.extra?.serial
+    const extra = (time ?? trace ?? extensions ?? serial) && {
       time,
       traceparent: trace?.traceparent,
       tracestate: trace?.tracestate,
-      extensions
+      extensions,
+      ...(serial && { serial })
     }
     if (extensions !== undefined && pack(extra).length > MAX_EXTRA_BYTES / 2)
       throw new MeshError(

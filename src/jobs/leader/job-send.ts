@@ -323,8 +323,8 @@ export function draftOf({ attributes }: Template, job: Submission, deadline: num
   draft.ms = time
   draft.time = extra?.time ?? isoTime(time)
   if (extra?.traceparent !== undefined) draft.trace = traceOf(extra.traceparent, extra.tracestate)
-  if (key !== undefined || deadline !== undefined || extra?.extensions !== undefined)
-    draft.extra = { key, deadline, extensions: extra?.extensions }
+  const { extensions, serial } = extra ?? {}
+  if ((key ?? deadline ?? extensions ?? serial) !== undefined) draft.extra = { key, deadline, extensions, serial }
   draft.code = code
   draft.data = data
   draft.size = data.length

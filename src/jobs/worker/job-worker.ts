@@ -18,7 +18,7 @@ import type {
 import type { ActiveHandlers } from '../../agent/handlers/active-handlers.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../../agent/state/delivery-lock.ts'
-import { jobDeliveryName } from '../../agent/state/delivery-names.ts'
+import { jobDeliveryNames } from '../../agent/state/delivery-names.ts'
 import { RETURNED } from '../../agent/work-item.ts'
 import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
@@ -318,8 +318,8 @@ export class JobWorker implements RunHost {
     const coordinator = this.#components.registry.first(run.agent)?.coordinator
     try {
       if (coordinator !== undefined && run.commitsOnce && run.attempt > 1) {
-        const name = jobDeliveryName(run.agent, run.message)
-        if (!(await ifUndelivered(coordinator, [name], { timeout: DEFAULT_ATTEMPT_MS }, () => {})))
+        const names = jobDeliveryNames(run.agent, run.message)
+        if (!(await ifUndelivered(coordinator, names, { timeout: DEFAULT_ATTEMPT_MS }, () => {})))
           return await run.committedBefore(coordinator)
       }
     } catch (cause) {

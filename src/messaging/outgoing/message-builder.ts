@@ -23,6 +23,7 @@ import { MIN_COMPRESS_BYTES } from '../../selection/core/compression.ts'
 import { SendContext } from '../../telemetry/types.ts'
 import type { Compressor } from './compressor.ts'
 import type { DataFormats, LinkFormat, Writing } from './data-formats.ts'
+import { Serials } from './serials.ts'
 
 /** The fields of one message that are not in its shared attribute set. */
 export interface MessageOverrides {
@@ -95,6 +96,7 @@ export class MessageBuilder {
   readonly #formats: DataFormats
   readonly #compressor: Compressor
   readonly #messageBytes: number
+  readonly #serials = new Serials()
   readonly #scratch = new Draft({ source: '-', type: '-' })
 
   /** `messageBytes` limits the encoded payload size. */
@@ -146,6 +148,8 @@ export class MessageBuilder {
         ? parent
         : nextSpan(parent, formatId(draft.ms, draft.counter, this.#ids.lineage), true)
     draft.extra = overrides.extra
+    if (id !== undefined && attributes.guarantee?.mode === 'exactly-once' && attributes.routing?.target !== undefined)
+      draft.extra = { ...draft.extra, serial: this.#serials.next(attributes, this.#ids) }
     if (overrides.stamped !== undefined) overrides.stamped.draft = draft
   }
 

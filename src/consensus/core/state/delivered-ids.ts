@@ -17,6 +17,7 @@ const MAX_WEIGHT = 262_144
  *   per page; with gaps, at least the last 12,288 are known. For evicted IDs the answer is undefined, and the caller
  *   must refuse the message to be safe.
  * - Custom IDs have no order. At least the last 2,048 per source are known, and older ones count as undelivered.
+ *   Their senders therefore add a generated serial, which is recorded too.
  * - Beyond 65,536 sources, or 262,144 ranges and custom IDs, the least recently used source is evicted. Its messages
  *   count as undelivered.
  */

@@ -25,7 +25,7 @@ export function lockOf(delivery: string): string {
  * The command `{ step: { delivery, token, reads, changes } }` atomically records a delivery (`<source> <id>`) and
  * updates state. `reads` lists `[key, version]` and `changes` lists `[key, bytes]`, where undefined deletes; both may
  * be empty. `delivery` and `token` are omitted for a plain update. Otherwise the token must hold `lockOf(delivery)`,
- * which the step releases. It fails with:
+ * which the step releases. An optional `serial` is a second name, which is checked and recorded too. The step fails with:
  *
  * - `ERR_COORDINATION_TIMEOUT` if the token no longer holds the lock;
  * - `ERR_SETTLED` if the delivery is already recorded;
@@ -48,11 +48,14 @@ export class DeliveryLog implements StateMachine {
   }
 
   apply(command: unknown, { index }: ApplyContext): undefined {
-    const { delivery, token, reads, changes } = fieldsOf(fieldsOf(command)['step'])
+    const { delivery, serial, token, reads, changes } = fieldsOf(fieldsOf(command)['step'])
     const next = listOf(changes, 'the changes').map(changeOf)
     const seen = listOf(reads, 'the reads').map(readOf)
     if (delivery === undefined) this.#checkReads(seen)
-    else this.#record(textOf(delivery, 'the delivery'), integerOf(token, 'the token'), seen, index)
+    else {
+      const names = (serial === undefined ? [delivery] : [delivery, serial]).map((name) => textOf(name, 'the delivery'))
+      this.#record([...new Set(names)], integerOf(token, 'the token'), seen, index)
+    }
     for (const [key, value] of next) {
       if (value === undefined) this.#shared.delete(key)
       else this.#shared.set(key, { value, version: index })
@@ -66,14 +69,16 @@ export class DeliveryLog implements StateMachine {
   }
 
   /** Runs all checks before changing anything. */
-  #record(delivery: string, token: number, reads: readonly Read[], index: number): void {
+  #record(names: readonly string[], token: number, reads: readonly Read[], index: number): void {
+    const delivery = names[0]!
     const lock = lockOf(delivery)
     if (!this.#locks.holds(lock, token)) {
       throw new MeshError('ERR_COORDINATION_TIMEOUT', `The lock for delivery ${delivery} was lost.`)
     }
-    if (this.#isDelivered(delivery)) throw new MeshError('ERR_SETTLED', `Message ${delivery} was already delivered.`)
+    if (names.some((name) => this.#isDelivered(name)))
+      throw new MeshError('ERR_SETTLED', `Message ${delivery} was already delivered.`)
     this.#checkReads(reads)
-    this.#delivered.add(delivery, index)
+    for (const name of names) this.#delivered.add(name, index)
     this.#locks.release(lock, token, index)
   }
 
