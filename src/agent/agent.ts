@@ -445,8 +445,9 @@ export class Agent {
   }
 
   /**
-   * Describes the agents that match the query, with only the operations that this agent may call. Nodes that do not
-   * answer are left out. Rejects with `ERR_CONFIG`, `ERR_STOPPED`, `ERR_TIMEOUT` or `ERR_ABORTED`.
+   * Describes the agents that match the query, with only the operations that this agent may call. It waits for every
+   * node that could have a matching agent. Rejects with `ERR_CONFIG`, `ERR_NOT_JOINED`, `ERR_LIMIT`, `ERR_STOPPED`,
+   * `ERR_TIMEOUT` or `ERR_ABORTED`.
    *
    * @example
    * const [translator] = await planner.discover({ type: 'translate' })
