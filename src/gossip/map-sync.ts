@@ -68,8 +68,9 @@ export class MapSync {
   #sources = new MapSources()
   /** Whether the disk had the map when it was opened. */
   #wasStored = false
-  /** The node's count of joins when the replica last merged its sources. Undefined while it has yet to merge them. */
-  #mergedInJoin: number | undefined
+  #isMerged = false
+  /** The node's count of joins when the replica began to merge its sources. What it merged before then may be outdated. */
+  #mergingInJoin = 0
   /** The node's count of joins when the replica was last found to lack no known copy. */
   #currentInJoin: number | undefined
   #announcement: 'due' | 'sent' | 'acknowledged' = 'due'
@@ -105,13 +106,15 @@ export class MapSync {
   }
 
   #resetSources(): void {
-    this.#ready = this.#mergedInJoin = this.#currentInJoin = undefined
-    this.#sources = new MapSources()
-    this.#announcement = 'due'
+    this.#ready = this.#currentInJoin = undefined
+    this.#isMerged = false
+    this.#restartMerging()
   }
 
-  get #isMerged(): boolean {
-    return this.#mergedInJoin !== undefined
+  #restartMerging(): void {
+    this.#mergingInJoin = this.#c.membership.joins
+    this.#sources = new MapSources()
+    this.#announcement = 'due'
   }
 
   /** Once true, it stays so until the node sleeps or loses the mesh, because the replica gets the changes meanwhile. */
@@ -140,7 +143,7 @@ export class MapSync {
 
   #isOutdated(): boolean {
     const { membership, holders } = this.#c
-    if (!membership.isJoined || membership.joins !== this.#mergedInJoin) return true
+    if (!membership.isJoined || membership.joins !== this.#mergingInJoin) return true
     return this.#ahead() !== undefined && holders.absent(this.map.id) !== undefined
   }
 
@@ -233,9 +236,10 @@ export class MapSync {
       const allAreEnding = this.#c.isWholeMesh((peer) => holders.some((holder) => holder.peer === peer))
       return !map.isOpen || allAreEnding ? map.unseen : map.state.size
     }
-    // Every other replica is still fetching from this one.
-    const isOnlyCopy = map.replica.isReady && holders.every(({ state }) => state === 'opening')
-    return isOnlyCopy && map.replica.confirmed < this.#finalVersion ? Math.max(map.unsafe, map.state.size) : map.unsafe
+    if (!map.replica.isReady || map.replica.confirmed >= this.#finalVersion) return map.unsafe
+    // The hand-over has failed. The other replicas are still fetching from this one, or they do not answer.
+    if (holders.every(({ state }) => state === 'opening')) return Math.max(map.unsafe, map.state.size)
+    return Math.max(map.unsafe, map.writesSince(map.lastSeenBy(holders.filter(stays))))
   }
 
   /** The absent node whose stored copy this replica lacks, or would outlast the writes that only this replica has. */
@@ -356,8 +360,9 @@ export class MapSync {
   }
 
   #fetch(holders: readonly Holder[]): void {
-    const { sender, host } = this.#c
+    const { sender, host, membership } = this.#c
     const { id } = this.map
+    if (membership.joins !== this.#mergingInJoin) this.#restartMerging()
     const source = sender.sourceOf(id)
     const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
     const next = this.#sources.next(holders, isArriving ? source : undefined, this.#ahead()?.peer)
@@ -365,7 +370,8 @@ export class MapSync {
       sender.abandon(id)
       this.#handle(next)
     } else if (next.kind === 'ready' || (next.kind === 'no-source' && this.#announcement === 'acknowledged')) {
-      this.#mergedInJoin = this.#currentInJoin = this.#c.membership.joins
+      this.#isMerged = true
+      this.#currentInJoin = membership.joins
       this.map.becomeReady()
       this.#announce()
     } else if (next.kind === 'no-source') this.#awaitAcknowledgement()

@@ -79,8 +79,9 @@ export class Maps {
     for (const id of this.#stored.values().take(MAX_MAPS)) {
       this.#announceStored(id, undefined)
       void storedProgress(this.#c.store(), id).then((progress) => {
-        // A replica in memory makes its own announcements.
-        if (!this.#isStopped && !this.#replicas.has(id)) this.#c.copies.holdAt(ENTRY_PREFIX + id, progress)
+        // A replica that has been loaded meanwhile makes its own announcements.
+        if (!this.#isStopped && !this.#replicas.get(id)?.map.isLoaded)
+          this.#c.copies.holdAt(ENTRY_PREFIX + id, progress)
       })
     }
   }

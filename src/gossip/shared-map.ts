@@ -48,6 +48,8 @@ interface Progress {
 
 /** Confirmations arrive within a few messages. One that is older than this many leaves the count too high. */
 const MAX_OFFERED = 64
+/** A peer that is forgotten counts as having nothing, which matters only if no peer takes the map over. */
+const MAX_SEEN_BY = 16
 
 /** Holds the CRDT state, its watchers, and the local writes that await broadcast, storage or confirmation. */
 export class SharedMap {
@@ -76,6 +78,8 @@ export class SharedMap {
   #shared: Progress
   /** The number of local writes that some peer has had, whether or not it has confirmed them. */
   #shown = 0
+  /** The wall-clock time at which each of the latest peers had the whole state, oldest first. */
+  readonly #seenBy = new Map<string, number>()
 
   constructor(id: string, components: SharedMapComponents) {
     this.id = id
@@ -253,6 +257,17 @@ export class SharedMap {
     this.#shown = this.#made.writes
   }
 
+  /** The latest wall-clock time at which one of these peers is known to have had the whole state, or 0. */
+  lastSeenBy(holders: readonly { peer: string }[]): number {
+    return holders.reduce((latest, { peer }) => Math.max(latest, this.#seenBy.get(peer) ?? 0), 0)
+  }
+
+  #noteSeenBy(peer: string): void {
+    this.#seenBy.delete(peer)
+    this.#seenBy.set(peer, this.#c.now())
+    if (this.#seenBy.size > MAX_SEEN_BY) this.#seenBy.delete(this.#seenBy.keys().next().value!)
+  }
+
   /** Returns the local changes since the previous call. */
   takeUnsent(): MapChange[] {
     const changes = [...this.#unsent.values()]
@@ -288,9 +303,15 @@ export class SharedMap {
     if (input.kind === 'receive' && input.message.kind === 'map-census') this.#noteChange(input.message.changedAt)
     this.replica.handle(input, 0, effects)
     this.#advance()
-    const isEqual =
-      input.kind === 'receive' && input.message.kind === 'map-compare' && input.message.sum === this.state.sum
-    if (isEqual || effects.some(isWholeAnswer)) this.markSeen()
+    if (input.kind === 'receive') {
+      const { from, message } = input
+      const isEqual = message.kind === 'map-compare' && message.sum === this.state.sum
+      const isConfirmed = message.kind === 'map-confirm' && message.version === this.replica.version
+      if (isEqual || isConfirmed || effects.some(isWholeAnswer)) {
+        this.markSeen()
+        this.#noteSeenBy(from)
+      }
+    }
     const offered = this.#offered
     if (this.#made.writes > (offered.at(-1) ?? this.#shared).writes) offered.push({ ...this.#made })
     if (offered.length > MAX_OFFERED) offered.shift()

@@ -138,7 +138,7 @@ export class StoredCopies {
       else if (key.startsWith(ABSENT_PREFIX)) {
         const item = key.slice(ABSENT_PREFIX.length)
         if (this.#remember(item, readAbsentEntry(value)) && this.#isAnnouncer()) this.#announce(item)
-      }
+      } else if (isBackWithoutCopy(event.member, key, this.#absent.get(key))) this.#forget(key)
     } else if (event.kind === 'member-down' || event.kind === 'member-up') {
       if (event.kind === 'member-down' && event.reason !== 'evicted')
         for (const [item, holder] of this.#heldBy(event.member)) this.#remember(item, holder)
@@ -160,8 +160,8 @@ export class StoredCopies {
     // The margin allows for skew, and keeps a wrong clock from making a record permanent.
     if (holder.until <= now || holder.until > now + 2 * MAX_ABSENCE_MS) return false
     if (!this.#isNewer(holder, this.#absent.get(item)) || this.#covers(this.#own.get(item), holder)) return false
-    const members = Iterator.from(this.#membership.members())
-    if (members.some((member) => this.#covers(entryOf(member, item), holder))) return false
+    for (const member of this.#membership.members())
+      if (this.#covers(entryOf(member, item), holder) || isBackWithoutCopy(member, item, holder)) return false
     this.#absent.set(item, holder)
     this.revision++
     if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!)
@@ -217,6 +217,11 @@ export class StoredCopies {
 /** Positive if the first copy is the newer one. The copies of a rate limit have no progress. */
 function compare(a: Pick<CopyHolder, 'progress' | 'asOf'>, b: CopyHolder): number {
   return (a.progress ?? 0) - (b.progress ?? 0) || a.asOf - b.asOf
+}
+
+/** Whether the member is the holder, and has the item again but announces no copy. Waiting for it would never end. */
+function isBackWithoutCopy(member: Member, item: string, holder: CopyHolder | undefined): boolean {
+  return member.record.peer === holder?.peer && member.entries.has(item) && entryOf(member, item) === undefined
 }
 
 function entryOf({ entries }: Member, item: string): StoredEntry | undefined {

@@ -275,16 +275,18 @@ describe('an older copy of a map', () => {
     assert.equal((await ready(mesh, 2)).get('model'), 'small')
   })
 
-  it('holds up no node once the program keeps the map in memory', async () => {
-    await using mesh = await storingMesh()
-    await mesh.nodes[1]!.stop()
-    await mesh.restart(1)
-    await mesh.advance(2_000)
-    await ready(mesh, 1, IN_MEMORY)
-    await ready(mesh, 0, IN_MEMORY)
-    await mesh.nodes[1]!.stop()
-    await ready(mesh, 2, IN_MEMORY)
-  })
+  for (const delay of [0, 2_000]) {
+    it(`holds up no node once its program opens the map in memory, ${delay} ms after a restart`, async () => {
+      await using mesh = await storingMesh()
+      await mesh.nodes[1]!.stop()
+      await mesh.restart(1)
+      await mesh.advance(delay)
+      await ready(mesh, 1, IN_MEMORY)
+      await ready(mesh, 0, IN_MEMORY)
+      await mesh.nodes[1]!.stop()
+      await ready(mesh, 2, IN_MEMORY)
+    })
+  }
 })
 
 describe('a map in memory that no other node holds', () => {
@@ -320,6 +322,23 @@ describe('a map in memory that no other node holds', () => {
       await ready(mesh, 2)
       await mesh.nodes[first]!.stop()
       await assert.rejects(mesh.nodes[last]!.stop(), abandoned(1))
+    })
+  }
+
+  for (const change of ['write', 'deletion', 'nothing']) {
+    const outcome = change === 'nothing' ? 'may be left to' : `is abandoned with a ${change} that is missing on`
+    it(`${outcome} a sleeping replica`, async () => {
+      await using mesh = await createMesh({ nodes: 4 })
+      const [writer] = [await ready(mesh, 1), await ready(mesh, 2), await ready(mesh, 3)]
+      writer.set('a', 1)
+      await mesh.advance(10_000)
+      mesh.pause(3)
+      await mesh.advance(10_000)
+      if (change === 'write') writer.set('b', 1)
+      if (change === 'deletion') writer.delete('a')
+      await mesh.nodes[1]!.stop()
+      const stop = mesh.nodes[2]!.stop()
+      await (change === 'nothing' ? stop : assert.rejects(stop, abandoned(1)))
     })
   }
 
@@ -362,6 +381,29 @@ describe('a map that was ready before its node was away', () => {
       mesh.heal()
       assert.deepEqual(await mesh.run(contents), [['model', 'large']])
       assert.equal(laptop.ready, laptop.ready)
+    })
+  }
+})
+
+describe('a map whose node sleeps while it fetches its sources', () => {
+  for (const silent of [0, 1]) {
+    it(`is ready only with the changes that were made meanwhile, if source ${silent} has not answered`, async () => {
+      // No round repairs the replica in time.
+      await using mesh = await createMesh({ nodes: new Array(3).fill({ gossip: { interval: 60_000 } }) })
+      const sources = [await ready(mesh, 0), await ready(mesh, 1)]
+      await mesh.advance(2_000)
+      mesh.pause(silent)
+      const map = mesh.nodes[2]!.gossip.map('flags')
+      await mesh.advance(1_000)
+      mesh.pause(2)
+      mesh.partition([0, 1], [2])
+      mesh.resume(silent)
+      await mesh.advance(15_000)
+      sources[1 - silent]!.set('model', 'small')
+      await mesh.advance(15_000)
+      mesh.heal()
+      mesh.resume(2)
+      assert.equal(await mesh.run(map.ready.then(() => map.get('model'))), 'small')
     })
   }
 })

@@ -55,7 +55,7 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a map is still ready after a sleep',
     file: 'src/gossip/map-sync.ts',
-    find: 'if (!membership.isJoined || membership.joins !== this.#mergedInJoin) return true',
+    find: 'if (!membership.isJoined || membership.joins !== this.#mergingInJoin) return true',
     replace: ''
   },
   {
