@@ -81,13 +81,13 @@ const QUOTA = { capacity: f.integer(1, MAX_TOKENS), refillRate: f.number(Number.
 /** The parameters of a limit's buckets. */
 export type Quota = f.Shape<typeof QUOTA>
 
-/** The shares of failed participants that were alive at the same time. */
+/** The shares of failed participants. */
 export const RESERVATION = f.list(
   f.map({
     /** The hash of the participant's PeerId. */
     node: f.count,
     mark: f.count,
-    share: f.number(0, 1),
+    share: f.number(1e-6, 1),
     /** When the share is free again, in ms since the Unix epoch. */
     until: f.count
   }),

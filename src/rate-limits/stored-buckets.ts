@@ -8,8 +8,8 @@ import type { Store } from '../storage/types.ts'
 import { fillTimeOf } from './core/quotas.ts'
 
 /**
- * A record's key is `rate-limits/<id>/<expiry>.<savedAt>.<page>`. By the expiry, all of its buckets are full again. The
- * page of a distributed limit ends in `SHARED`. A starting node can therefore announce the limit without reading it.
+ * A record's key is `rate-limits/<id>/<expiry>.<savedAt>.<page>`. By the expiry, all of its buckets are full again and
+ * its reservation has ended. The page of a distributed limit ends in `SHARED`. A starting node can therefore announce the limit without reading it.
  */
 const PREFIX = 'rate-limits/'
 const SHARED = 's'
@@ -148,11 +148,12 @@ export class StoredBuckets {
     const store = this.#store()
     const records = this.#list()
     const savedAt = Math.floor(this.#clock.now())
+    const reservedUntil = Math.max(0, ...reserved.map(({ until }) => until))
     const writes: Promise<void>[] = []
     const keys = records.get(id) ?? []
     for (let at = 0; at < all.length || (at === 0 && reserved.length > 0); at += BUCKETS_PER_RECORD) {
       const buckets = all.slice(at, at + BUCKETS_PER_RECORD)
-      const expiry = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(savedAt + fillTimeOf(quota)))
+      const expiry = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(Math.max(savedAt + fillTimeOf(quota), reservedUntil)))
       const key = `${PREFIX}${id}/${expiry}.${savedAt}.${this.#page++}${distributed ? SHARED : ''}`
       records.set(id, keys)
       keys.push(key)

@@ -335,6 +335,50 @@ describe('a deployment during a partition', () => {
       assert.deepEqual([await grants('cloud', 2_000), await grants('office', 100)], [true, false])
     })
   }
+
+  it('withholds the shares of hosts that were lost before it and after it', async () => {
+    await using hosts = new Hosts()
+    const quota = { ...DAILY, capacity: 60 }
+    for (const host of ['cloud', 'office', 'desk', 'spare', 'early', 'late']) await hosts.start(host, quota)
+    const lose = async (host: string): Promise<void> => {
+      hosts.world.pause(hosts.label(host))
+      await hosts.advance(20_000)
+    }
+    await lose('early')
+    for (const host of ['office', 'desk', 'spare', 'cloud']) {
+      await hosts.stop(host)
+      await hosts.start(host, quota)
+    }
+    await lose('late')
+    const granted = await hosts.take('office', 'ann', 60)
+    assert.ok(granted >= 36 && granted <= 40, `${granted} tokens for four of six hosts`)
+  })
+
+  it('leaves the smaller side with its share', async () => {
+    await using hosts = new Hosts('cloud', 'office')
+    const larger = ['a', 'b', 'c', 'd']
+    for (const host of ['cloud', 'office', ...larger]) await hosts.start(host)
+    for (const host of larger)
+      for (const other of ['cloud', 'office']) hosts.world.cut(hosts.label(host), hosts.label(other))
+    await hosts.advance(20_000)
+    for (const host of ['office', 'cloud']) {
+      await hosts.stop(host)
+      await hosts.start(host)
+    }
+    assert.deepEqual([await hosts.take('a', 'ann'), await hosts.take('cloud', 'ann')], [20, 10])
+  })
+
+  it('keeps the reservation of a fast limit while its hosts are down', async () => {
+    await using hosts = new Hosts('cloud')
+    const quota = { capacity: 300, refillRate: 100, distributed: true }
+    for (const host of ['cloud', 'laptop']) await hosts.start(host, quota)
+    hosts.world.pause(hosts.label('laptop'))
+    await hosts.advance(20_000)
+    await hosts.stop('cloud')
+    await hosts.advance(5_000)
+    await hosts.start('cloud', quota)
+    assert.equal((await hosts.run(hosts.node('cloud').rateLimits.acquire(ID))).remaining, 149)
+  })
 })
 
 describe('a daily quota on a bad network', () => {

@@ -3,11 +3,10 @@ import type { Machine, Sink } from '../../base/core/machine.ts'
 import { BucketTable } from './bucket-table.ts'
 import type { LeaseBucketOptions, LeaseEffect, LeaseInput } from './lease-types.ts'
 import { LimitOwner } from './limit-owner.ts'
-import { LimitParticipants } from './limit-participants.ts'
+import { LimitParticipants, NOTICE_MS } from './limit-participants.ts'
 import { LimitSharer } from './limit-sharer.ts'
 import { LocalRequests } from './local-requests.ts'
 import { isSameQuota, sizeOf } from './quotas.ts'
-import { NOTICE_MS } from './reservation.ts'
 import type { LimitState } from './role.ts'
 
 /**

@@ -5,7 +5,11 @@ import type { Quota, Reservation } from '../../../protocols/rate-limits/messages
 import { hashText, memberHash } from '../../base/core/hash.ts'
 import type { LeaseBucketOptions, Participation } from './lease-types.ts'
 import { fillTimeOf, lowerQuota } from './quotas.ts'
-import { largerOf, NOTICE_MS, peakOf, shareOf } from './reservation.ts'
+
+/** A node notices within this time that a peer has failed, or that it has lost the mesh and must stop granting. */
+export const NOTICE_MS = 60_000
+
+type Withheld = Reservation[number]
 
 interface Sharer extends Participation {
   quota: Quota
@@ -41,8 +45,8 @@ interface LostSharer extends Sharer {
  * The shares of such a group therefore sum to at most 1, however it is partitioned. A node that replaces a failed one
  * does not raise `count`, so repeated crashes do not shrink a survivor's share.
  *
- * The shares of failed nodes are announced as a reservation, which later participants inherit and announce in turn. A
- * deployment therefore frees no share.
+ * The shares of failed nodes are announced as a reservation, which later participants inherit and announce in turn. They
+ * leave it unused, so a deployment does not free it.
  *
  * The exception is a node that was itself away, because it cannot tell a failure from a graceful stop that it has missed.
  * It forgets the participants that it lost in that absence once it meets a new one. The mesh has then gone on without this
@@ -60,7 +64,8 @@ export class LimitParticipants {
   #awayAt = Number.NEGATIVE_INFINITY
   #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
-  #inherited: Reservation = []
+  /** The failed participants that this node knows from other nodes or from its disk, by `node`. */
+  readonly #inherited = new Map<number, Withheld>()
   #reservation: Reservation = []
   #now = 0
   #parts = 1
@@ -87,7 +92,7 @@ export class LimitParticipants {
 
   /**
    * Each share is `1 / parts` of the limit. It exceeds `count` if nodes have joined since a failure, so
-   * that the live nodes leave the largest reservation among them unused.
+   * that the live nodes leave the reservation unused.
    */
   get parts(): number {
     return this.#parts
@@ -140,7 +145,7 @@ export class LimitParticipants {
     const metAfter = known?.mark === mark ? known.metAfter : this.#absences
     const node = hashText(peer) >>> 0
     // A node that sleeps may still reserve the share of the earlier incarnation.
-    const earlier = this.#lost.get(peer) ?? this.#inherited.find((withheld) => withheld.node === node)
+    const earlier = this.#lost.get(peer) ?? this.#inherited.get(node)
     if (earlier !== undefined) this.#addDeparted(earlier.mark)
     this.#departed.delete(mark)
     this.#lost.delete(peer)
@@ -193,7 +198,7 @@ export class LimitParticipants {
 
   /** Adopts the reservation of an earlier process. */
   restore(reservation: Reservation): void {
-    this.#inherited = largerOf(this.#inherited, reservation)
+    for (const withheld of reservation) this.#inherited.set(withheld.node, withheld)
     this.#derive()
   }
 
@@ -214,31 +219,32 @@ export class LimitParticipants {
     const lost = [...this.#lost.values()]
     const inheritedFor = this.#inherit(live)
     this.#forgetAt = Math.min(this.#now + inheritedFor, ...lost.map(({ forgetAt }) => forgetAt))
-    this.#count = peakOf([...live, ...lost], () => 1).length
-    const reserved = Math.max(shareOf(peakOf(lost, ({ share }) => share)), shareOf(this.#inherited))
-    this.#parts = Math.max(this.#count, live.length / (1 - Math.min(MAX_RESERVED, reserved)))
+    this.#count = peakOf(live, lost)
+    this.#parts = Math.max(this.#count, live.length / usableShare(live.length, this.#withheld(lost)))
+    const reservation = this.#withheld(lost.filter(({ missedIn }) => missedIn === undefined))
+    if (JSON.stringify(reservation) !== JSON.stringify(this.#reservation)) this.#reservation = reservation
     this.#quota = [...live, ...lost].map(({ quota }) => quota).reduce(lowerQuota)
-    this.#reserve(lost)
     this.#elect()
   }
 
-  /** Keeps the largest reservation that still holds. Returns the ms until one of its shares is free. */
+  /** Adopts the announced shares, and drops those that are free. Returns the ms until the next one is free. */
   #inherit(live: readonly Sharer[]): number {
     const now = this.#options.wallTime()
     const present = new Set(live.map(({ node }) => node))
     // The margin allows for skew, and keeps a wrong clock from making a reservation permanent.
-    const holds = ({ node, mark, until }: Reservation[number]): boolean =>
+    const holds = ({ node, mark, until }: Withheld): boolean =>
       !present.has(node) && !this.#departed.has(mark) && until > now && until <= now + 2 * MAX_WITHHELD_MS
-    const known = [this.#inherited, ...live.map(({ reserved = [] }) => reserved)]
-    this.#inherited = known.map((reservation): Reservation => reservation.filter(holds)).reduce(largerOf)
-    return Math.min(...this.#inherited.map(({ until }) => until - now))
+    const known = [...this.#inherited.values(), ...live.flatMap(({ reserved = [] }) => reserved)].filter(holds)
+    this.#inherited.clear()
+    for (const withheld of known) if (!this.#inherited.has(withheld.node)) this.#inherited.set(withheld.node, withheld)
+    return Math.min(...this.#inherited.values().map(({ until }) => until - now))
   }
 
-  #reserve(lost: readonly LostSharer[]): void {
-    const seen = lost.filter(({ missedIn }) => missedIn === undefined)
-    const own = peakOf(seen, ({ share }) => share).map(({ node, mark, share, until }) => ({ node, mark, share, until }))
-    const reservation = largerOf(own.slice(-MAX_WITHHELD), this.#inherited)
-    if (JSON.stringify(reservation) !== JSON.stringify(this.#reservation)) this.#reservation = reservation
+  /** The shares of these nodes and the inherited ones. If there are too many, those that are withheld longest. */
+  #withheld(lost: readonly LostSharer[]): Reservation {
+    const all = new Map(this.#inherited)
+    for (const { node, mark, share, until } of lost) all.set(node, { node, mark, share, until })
+    return [...all.values()].sort((a, b) => a.until - b.until).slice(-MAX_WITHHELD)
   }
 
   #elect(): void {
@@ -250,4 +256,24 @@ export class LimitParticipants {
       }
     }
   }
+}
+
+/**
+ * The fraction of the limit that the live nodes may use. Repeated failures could reserve everything, so they keep
+ * `1 - MAX_RESERVED`, unless that would give them larger shares than the failed nodes had.
+ */
+function usableShare(live: number, reservation: Reservation): number {
+  const shares = reservation.map(({ share }) => share)
+  const floor = Math.min(1 - MAX_RESERVED, live * Math.min(...shares))
+  return Math.max(floor, 1 - shares.reduce((sum, share) => sum + share, 0))
+}
+
+/** Replays arrivals and departures to find the most nodes that were present at once. */
+function peakOf(live: readonly Sharer[], lost: readonly LostSharer[]): number {
+  const steps = [
+    ...[...live, ...lost].map(({ arrival }) => ({ at: arrival, change: 1 })),
+    ...lost.map(({ departure }) => ({ at: departure, change: -1 }))
+  ].sort((a, b) => a.at - b.at)
+  let count = 0
+  return steps.reduce((peak, { change }) => Math.max(peak, (count += change)), 0)
 }

@@ -3,7 +3,7 @@
 import { TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Bucket, Quota } from '../../../protocols/rate-limits/messages.ts'
 
-/** Half of it is the longest that membership waits for a stalled peer, and is within the timeout of a call and of a drain. */
+/** The longest validity of a grant. The owner waits half as long for a silent peer, which outlasts failure detection. */
 const MAX_TERM_MS = 40_000
 
 /** The most tokens that a bucket holds. */

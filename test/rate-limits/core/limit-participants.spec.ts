@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { hashText } from '../../../src/base/core/hash.ts'
 import { LimitParticipants } from '../../../src/rate-limits/core/limit-participants.ts'
 import { lowerQuota } from '../../../src/rate-limits/core/quotas.ts'
-import { shareOf } from '../../../src/rate-limits/core/reservation.ts'
 
 function participants(capacity: number, self = 'a', wallTime = () => 0): LimitParticipants {
   const definition = { capacity, refillRate: 1, burst: 0 }
@@ -17,7 +16,7 @@ describe('LimitParticipants', () => {
     sharers.down('b', false, 0)
     sharers.up('c', { life: 1, since: 1 })
     sharers.down('c', false, 0)
-    assert.deepEqual([sharers.count, shareOf(sharers.reservation)], [2, 0.5])
+    assert.deepEqual([sharers.count, sharers.parts], [2, 2])
     sharers.up('b', { life: 1, since: 1 })
     assert.equal(sharers.count, 3)
   })
@@ -55,7 +54,7 @@ describe('LimitParticipants', () => {
     assert.deepEqual(counted(), [3, ['seen']])
     sharers.down('new', false, 3_603_000)
     sharers.up('newer', { life: 3, since: 3 })
-    assert.deepEqual(counted(), [3, ['new']])
+    assert.deepEqual(counted(), [3, ['seen', 'new']])
   })
 })
 
