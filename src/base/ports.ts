@@ -270,8 +270,10 @@ export interface DeliveryNames {
   /** Names the lock too. A commit records this name and `serial`. */
   readonly delivery: string
   readonly serial?: string | undefined
+  /** No earlier attempt can have committed, so a `serial` that is too old for the log is left out. */
+  readonly isFirstAttempt?: boolean
   /** The name that 0.1.0 recorded. */
-  readonly former?: string
+  readonly former?: string | undefined
 }
 
 /** One atomic commit to the replicated log. */
@@ -303,8 +305,8 @@ export interface Coordinator {
   during(run: { readonly signal: AbortSignal }): Coordinator
   /** Waits up to `timeout` ms for the lock. */
   acquire(names: DeliveryNames, options: LockWait): Promise<DeliveryLock>
-  /** The caller must hold the delivery's lock. Rejects with `ERR_GAP` if the log no longer covers it. */
-  delivered(names: DeliveryNames): Promise<boolean>
+  /** Whether the log has the locked delivery. Rejects with `ERR_GAP` if the log no longer covers it. */
+  delivered(lock: DeliveryLock): Promise<boolean>
   /** Recording a delivery also releases its lock. Rejects with `ERR_CONFLICT`. */
   record(step: CoordinatedStep): Promise<void>
   read(key: string, lock: DeliveryLock | undefined): Promise<SharedValue>

@@ -74,9 +74,18 @@ export class GroupCoordinator implements Coordinator {
     )
   }
 
-  async delivered({ delivery, serial, former }: DeliveryNames): Promise<boolean> {
-    const names = [delivery, serial, former].filter((name) => name !== undefined)
-    return (await Promise.all(names.map((delivered) => this.#ask({ delivered }, 'session')))).includes(true)
+  async delivered(lock: DeliveryLock): Promise<boolean> {
+    const held = lock as HeldDelivery
+    const { delivery, former, serial, isFirstAttempt } = held.names
+    const has = async (delivered: string | undefined): Promise<unknown> =>
+      delivered !== undefined && this.#ask({ delivered }, 'session')
+    // Another attempt may commit while this one runs, so only the first check may excuse the serial.
+    held.names = { delivery, former, serial }
+    const hasSerial = has(serial).catch((error: unknown) => {
+      if (!isFirstAttempt || !(error instanceof MeshError) || error.code !== 'ERR_GAP') throw error
+      held.names = { delivery, former }
+    })
+    return (await Promise.all([has(delivery), has(former), hasSerial])).includes(true)
   }
 
   /**
@@ -112,7 +121,7 @@ export class GroupCoordinator implements Coordinator {
     if (signal?.aborted !== false) return false
     held.lease.gone()
     held.lease = await this.#lock(delivery, { signal, timeout: TIMEOUT_MS })
-    return !(await this.delivered(held.names))
+    return !(await this.delivered(held))
   }
 
   async read(key: string, lock: DeliveryLock | undefined): Promise<SharedValue> {
@@ -163,7 +172,7 @@ function consistencyFor(lock: DeliveryLock | undefined): Consistency {
 
 class HeldDelivery implements DeliveryLock {
   lease: LockLease
-  readonly names: DeliveryNames
+  names: DeliveryNames
 
   constructor(lease: LockLease, names: DeliveryNames) {
     this.lease = lease

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { MAX_TEXTS } from '../../src/consensus/core/state/delivery-source.ts'
+import { MAX_RANGES, MAX_TEXTS } from '../../src/consensus/core/state/delivery-source.ts'
 import type { Context, Message } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 
@@ -33,4 +33,17 @@ describe("a caller's id for a coordinated agent", () => {
       assert.equal(await mesh.run(ledger.state.get('total')), 1)
     }).timeout(60_000)
   }
+
+  it('runs a delayed message although the log has evicted the serials around its own [slow]', async () => {
+    await using mesh = await createMesh({ nodes: 2, controlPlane: { voters: [0] }, disks: true, latency: [0.1, 0.2] })
+    const ledger = await mesh.nodes[0]!.agent('ledger', { coordinated: true })
+    ledger.receive('note', () => {}, { concurrency: 64 })
+    const till = await mesh.nodes[1]!.agent('till')
+    await mesh.run(ledger.state.get('total'))
+    const send = (id: string, delay?: number) => till.send('ledger', 0, { ...ONCE, type: 'note', id, delay })
+    const reminder = await mesh.run(send('reminder', 120_000))
+    const pair = (_: unknown, i: number) => [send(`now-${i}`), send(`later-${i}`, 86_400_000)]
+    await mesh.run(Promise.all(Array.from({ length: MAX_RANGES + 1 }, pair).flat()))
+    assert.equal((await mesh.run(reminder.settled, { limit: 200_000 })).status, 'delivered')
+  }).timeout(120_000)
 })

@@ -48,6 +48,14 @@ describe('an agent with local state', () => {
     assert.deepEqual(await totalsOf(hosts), [undefined, undefined])
   })
 
+  test('does not answer from one of two copies', async (mesh) => {
+    const read: Receiver = (_, ctx) => ctx.state.get('total')
+    await pool(mesh, { handle: { read }, receive: { read, book: [read, { delivery: 'exactly-once' }] } })
+    const user = await mesh.nodes[0]!.agent('user')
+    await assert.rejects(user.request('counter', 1, { type: 'read' }), SPLIT)
+    for (const options of [{ type: 'read' }, ONCE]) await assert.rejects(user.send('counter', 1, options), SPLIT)
+  })
+
   test('does not change it for an at-most-once message beside another host', async (mesh) => {
     const codes: string[] = []
     const receive: Receiver = (message, ctx) => Promise.resolve(put(message, ctx)).catch(({ code }) => codes.push(code))

@@ -203,8 +203,21 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   }
 
   get state(): AgentState {
-    if (this.job !== undefined) this.job.stakes++
+    this.beforeRead()
     return this.#use.transaction
+  }
+
+  /** Call it when the handler takes `ctx.state`. */
+  beforeRead(): void {
+    if (this.job !== undefined) this.job.stakes++
+    this.#refuseIfSplit()
+  }
+
+  #refuseIfSplit(): void {
+    const split = splitErrorOf(this.#host, this.job)
+    if (split === undefined) return
+    this.refuse(split)
+    throw split
   }
 
   async commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
@@ -237,11 +250,7 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
     this.inbound.job?.handlerActed()
     if (this.settled || this.#hasCommitted) throw settledAlready()
-    const split = splitErrorOf(this.#host, this.job, changes)
-    if (split !== undefined) {
-      this.refuse(split)
-      throw split
-    }
+    if (changes?.length > 0) this.#refuseIfSplit()
     if (this.inbound.job !== undefined) return this.#commitJob(this.inbound.job, transaction, changes, options?.result)
     // From here on, neither the handler nor its timeout may settle the message.
     this.settled = true
@@ -396,6 +405,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
 
   get state(): AgentState {
     if (this.call.job !== undefined) this.call.job.stakes++
+    this.#failIfSplit()
     return this.#use.transaction
   }
 
@@ -410,7 +420,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
   }
 
   async #commit(changes: readonly StateChange[]): Promise<void> {
-    this.#failIfSplit(changes)
+    if (changes?.length > 0) this.#failIfSplit()
     const { transaction, locks } = this.#use
     try {
       const stored = transaction.commit(changes, undefined)
@@ -422,8 +432,8 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
     }
   }
 
-  #failIfSplit(changes: readonly StateChange[]): void {
-    const split = splitErrorOf(this.#host, this.call.job, changes)
+  #failIfSplit(): void {
+    const split = splitErrorOf(this.#host, this.call.job)
     if (split === undefined) return
     this.call.fail(split)
     throw split
@@ -437,7 +447,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
 
   async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
     if (job.isParked) await job.whenResumed()
-    this.#failIfSplit(changes)
+    if (changes?.length > 0) this.#failIfSplit()
     if (!job.commitsOnce) return this.#use.transaction.commitJob(job, changes, result)
     if (this.call.finished) throw settledAlready()
     const { coordinator } = this.#host.state.stateBackend
@@ -454,7 +464,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
   /** The first commit of the run records the job in the group's delivery log. Later ones only change the state. */
   async #storeOnce(job: JobOutput, coordinator: Coordinator, store: Parameters<CommitGuard>[0]): Promise<void> {
     const { message, signal } = this.call
-    const names = jobDeliveryNames(this.#host.name, message)
+    const names = jobDeliveryNames(this.#host.name, message, this.attempt)
     const stored = this.#isRecorded.then((isRecorded) =>
       isRecorded
         ? store().then(() => true)
@@ -473,15 +483,11 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
 }
 
 /**
- * The error for a commit that would change one of several copies of the state. It also fails the item, so that a handler
+ * The error for a handler that would read or change one of several copies of the state. It also fails the item, so that a handler
  * that catches it cannot report success. The replay of an undo writes nothing.
  */
-function splitErrorOf(
-  { state }: ContextHost,
-  job: JobOutput | undefined,
-  changes: readonly StateChange[]
-): MeshError | undefined {
-  return changes?.length > 0 && !job?.isOnlyReplayed ? state.splitError?.() : undefined
+function splitErrorOf({ state }: ContextHost, job: JobOutput | undefined): MeshError | undefined {
+  return job?.isOnlyReplayed ? undefined : state.splitError?.()
 }
 
 /** Call when the handler asks to end its attempt. That wakes a parked job, and does not count in the replay of an undo. */

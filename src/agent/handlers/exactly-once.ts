@@ -142,7 +142,7 @@ class Run extends HandlerCalls implements Context {
     return this.#context.deadline
   }
   get state(): AgentState {
-    if (this.#context.job !== undefined) this.#context.job.stakes++
+    this.#context.beforeRead()
     return this.#transaction
   }
 

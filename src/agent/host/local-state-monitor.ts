@@ -13,7 +13,7 @@ export interface LocalStateMonitorComponents {
 }
 
 /**
- * While an agent has another host, changes to its local state are refused, unless it has asked for a copy on each node
+ * While an agent has another host, its handlers cannot use local state, unless it has asked for a copy on each node
  * with `coordinated: false`. The monitor also tracks which agents use local state, because their jobs stay with their keys.
  */
 export class LocalStateMonitor {
@@ -60,7 +60,7 @@ export class LocalStateMonitor {
     const peer = this.#otherHost(agent)
     if (peer === undefined) return undefined
     const message =
-      `Agent "${agent}" cannot change state that is local to its node, because ${peer} hosts it too. ` +
+      `Agent "${agent}" cannot use state that is local to its node, because ${peer} hosts it too. ` +
       'Register it with coordinated: true on every host to share the state, or with coordinated: false for one copy per node.'
     return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent, peer } })
   }

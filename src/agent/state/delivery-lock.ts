@@ -18,7 +18,7 @@ export async function ifUndelivered(
 ): Promise<boolean> {
   const lock = await coordinator.acquire(names, wait)
   try {
-    if (await coordinator.delivered(names)) return false
+    if (await coordinator.delivered(lock)) return false
     await work(new ReplicatedStateBackend(coordinator, names.delivery, lock))
     return true
   } finally {

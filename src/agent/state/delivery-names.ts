@@ -13,19 +13,20 @@ import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
  * A log that 0.1.0 wrote has the name without the agent, so that name is looked up too. A replicated job has no such
  * record, and its time tells it from a later job that reuses its id.
  */
-export function deliveryNames(agent: string, { message, job }: Inbound): DeliveryNames {
-  if (job !== undefined) return jobDeliveryNames(agent, message)
-  return { ...namesOf(agent, message, message.id), former: `${message.source} ${message.id}` }
+export function deliveryNames(agent: string, { message, job, attempt }: Inbound): DeliveryNames {
+  if (job !== undefined) return jobDeliveryNames(agent, message, attempt)
+  return { ...namesOf(agent, message, message.id, attempt), former: `${message.source} ${message.id}` }
 }
 
-export function jobDeliveryNames(agent: string, message: Message): DeliveryNames {
+export function jobDeliveryNames(agent: string, message: Message, attempt: number): DeliveryNames {
   const { id, time } = message
-  return namesOf(agent, message, parseId(id) ? id : `${time}/${id}`)
+  return namesOf(agent, message, parseId(id) ? id : `${time}/${id}`, attempt)
 }
 
 /** Serials have a source of their own, so that the gaps between generated ids do not evict them. */
-function namesOf(agent: string, message: Message, id: string): DeliveryNames {
+function namesOf(agent: string, message: Message, id: string, attempt: number): DeliveryNames {
   const source = `${message.source}#${encodeURIComponent(agent)}`
-  const serial = (message as WireMessage).extra?.serial
-  return { delivery: `${source} ${id}`, serial: serial && `${source}#serial ${serial}` }
+  const { serial, replayed } = (message as WireMessage).extra ?? {}
+  const isFirstAttempt = attempt === 1 && replayed !== true
+  return { delivery: `${source} ${id}`, serial: serial && `${source}#serial ${serial}`, isFirstAttempt }
 }

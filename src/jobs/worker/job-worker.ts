@@ -318,7 +318,7 @@ export class JobWorker implements RunHost {
     const coordinator = this.#components.registry.first(run.agent)?.coordinator
     try {
       if (coordinator !== undefined && run.commitsOnce && run.attempt > 1) {
-        const names = jobDeliveryNames(run.agent, run.message)
+        const names = jobDeliveryNames(run.agent, run.message, run.attempt)
         if (!(await ifUndelivered(coordinator, names, { timeout: DEFAULT_ATTEMPT_MS }, () => {})))
           return await run.committedBefore(coordinator)
       }

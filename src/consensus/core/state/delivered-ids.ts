@@ -18,12 +18,14 @@ const MAX_WEIGHT = 262_144
  *   must refuse the message to be safe.
  * - Custom IDs have no order. At least the last 2,048 per source are known, and older ones count as undelivered.
  *   Their senders therefore add a generated serial, which is recorded too.
- * - Beyond 65,536 sources, or 262,144 ranges and custom IDs, the least recently used source is evicted. Its messages
- *   count as undelivered.
+ * - Beyond 262,144 ranges and custom IDs, the least recently used source is cleared, as if all its IDs were evicted.
+ * - Beyond 65,536 sources, the least recently used one is deleted. Its messages count as undelivered.
  */
 export class DeliveredIds {
   readonly #sources = new NamedTable<DeliverySource>()
   readonly #recency = new LruList<DeliverySource>()
+  /** The sources without records, which are older than all others. */
+  readonly #cleared = new LruList<DeliverySource>()
   #weight = 0
 
   /** Returns undefined if the record has been evicted. */
@@ -38,49 +40,56 @@ export class DeliveredIds {
   /** Requires that `has` returned false. */
   add(delivery: string, index: number): void {
     const { name, id } = split(delivery)
-    const source = this.#sources.get(name) ?? this.#open(name, index)
-    const before = source.weight
+    const source = this.#sources.get(name) ?? new DeliverySource(name)
+    if (this.#sources.get(name) === undefined) this.#sources.set(name, source)
+    else this.#unlist(source)
     const place = parseId(id)
     if (place === undefined) source.addText(id, index)
     else source.add(place)
-    this.#recency.use(source, index)
-    this.#weight += source.weight - before
-    while (this.#isOverfull()) this.#drop(this.#recency.oldest!)
+    this.#list(source, index)
+    // A single source cannot exceed this limit, because it has lower ones of its own.
+    while (this.#weight > MAX_WEIGHT) this.#clear(this.#recency.oldest!)
+    if (this.#sources.size <= MAX_SOURCES) return
+    const oldest = this.#cleared.oldest ?? this.#recency.oldest!
+    this.#unlist(oldest)
+    this.#sources.delete(oldest.name)
   }
 
-  /** A single source cannot exceed these limits, because it has lower ones of its own. */
-  #isOverfull(): boolean {
-    return this.#weight > MAX_WEIGHT || this.#sources.size > MAX_SOURCES
+  #clear(source: DeliverySource): void {
+    this.#unlist(source)
+    source.clear()
+    this.#list(source, source.used)
   }
 
-  #open(name: string, index: number): DeliverySource {
-    const source = new DeliverySource(name)
-    this.#sources.set(name, source)
-    this.#recency.add(source, index)
-    return source
+  #list(source: DeliverySource, index: number): void {
+    this.#listOf(source).add(source, index)
+    this.#weight += source.weight
   }
 
-  #drop(source: DeliverySource): void {
-    this.#sources.delete(source.name)
-    this.#recency.delete(source)
+  #unlist(source: DeliverySource): void {
+    this.#listOf(source).delete(source)
     this.#weight -= source.weight
+  }
+
+  #listOf({ weight }: DeliverySource): LruList<DeliverySource> {
+    return weight === 0 ? this.#cleared : this.#recency
   }
 
   /** Least recently used first. */
   toData(): unknown[] {
-    return Array.from(this.#recency, (source) => source.toData())
+    return [...this.#cleared, ...this.#recency].map((source) => source.toData())
   }
 
   restore(data: unknown): void {
     this.#sources.clear()
     this.#recency.clear()
+    this.#cleared.clear()
     this.#weight = 0
     for (const item of listOf(data, 'the sources')) {
       const source = DeliverySource.fromData(item)
       if (this.#sources.get(source.name) !== undefined) throw malformed('duplicate source')
       this.#sources.set(source.name, source)
-      this.#recency.add(source, source.used)
-      this.#weight += source.weight
+      this.#list(source, source.used)
     }
   }
 }

@@ -33,9 +33,12 @@ export class DeliverySource implements LruNode<DeliverySource> {
 
   /** Returns undefined if the record has been evicted. */
   has(place: PagePosition): boolean | undefined {
-    const page = this.#pages.get(pageNameOf(place))
-    if (page !== undefined) return page.has(place)
-    return place.ms <= this.#floor ? undefined : false
+    const name = pageNameOf(place)
+    const page = this.#pages.get(name)
+    const has = page === undefined ? false : page.has(place)
+    if (has !== false || place.ms > this.#floor) return has
+    // A later ID may have created the evicted page again.
+    return page === undefined || name === pageNameOf({ ...place, ms: this.#floor }) ? undefined : false
   }
 
   /** Requires that `has` returned false. */
@@ -56,6 +59,12 @@ export class DeliverySource implements LruNode<DeliverySource> {
   addText(id: string, index: number): void {
     this.#texts ??= new GenerationalMap(MAX_TEXTS)
     this.#texts.add(id, index)
+  }
+
+  /** Evicts all records. Their generated IDs are unknown from now on. */
+  clear(): void {
+    while (this.#pages.first !== undefined) this.#shed(this.#pages.first)
+    this.#texts = undefined
   }
 
   /** Evicts ranges from the oldest page. */

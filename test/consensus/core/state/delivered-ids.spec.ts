@@ -60,4 +60,18 @@ describe('the set of delivered IDs', () => {
     fill('s0')
     assert.deepEqual([delivered.has('s1 0'), delivered.has('s2 0'), delivered.has('s0 0')], [false, true, true])
   })
+
+  it('does not take the generated IDs of an evicted source for undelivered [slow]', () => {
+    let delivered = new DeliveredIds()
+    const [earlier, later, latest] = [1, 2, 3].map((n) => `laptop ${formatId(n * 1_000, n, 'a0123456789')}`)
+    delivered.add(earlier!, 1)
+    for (let i = 0; i < 262_144; i++) delivered.add(`s${i % 128} ${i}`, i + 2)
+    delivered = restored(delivered)
+    assert.deepEqual([delivered.has(earlier!), delivered.has(later!)], [undefined, false])
+    delivered.add(later!, 300_000)
+    assert.deepEqual(
+      [earlier!, later!, latest!].map((name) => delivered.has(name)),
+      [undefined, true, false]
+    )
+  })
 })
