@@ -197,7 +197,8 @@ export class Agent {
    *
    * Rejects with:
    * - `ERR_CONFIG`, `ERR_UNSUPPORTED`, `ERR_STOPPED`, `ERR_MESSAGE_TOO_LARGE`, `ERR_UNREPRESENTABLE`,
-   *   `ERR_INVALID_MESSAGE`, `ERR_ID_REUSED`, `ERR_NO_DATA_DIR` or `ERR_QUEUE_FULL` if the message was not accepted.
+   *   `ERR_INVALID_MESSAGE`, `ERR_ID_REUSED`, `ERR_NO_DATA_DIR`, `ERR_LIMIT` or `ERR_QUEUE_FULL` if the message was not
+   *   accepted.
    * - `ERR_NO_RESPONDERS` if no agent has that name.
    * - `ERR_BACKPRESSURE` or `ERR_LINK_CLOSED` if the link did not accept an at-most-once message.
    * - `ERR_STORAGE` if a durable message could not be stored.
