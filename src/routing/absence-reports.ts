@@ -60,7 +60,8 @@ export class AbsenceReports {
   adopt(peer: string): AwayEntry | undefined {
     const { clock, membership, reconnections, resumeTimeout } = this.#components
     const member = membership.member(peer)
-    const isUnknown = member === undefined ? reconnections.stateOf(peer) !== 'gone' : member.isLongGone === true
+    const isUnknown =
+      member === undefined ? reconnections.stateOf(peer) !== 'gone' : member.isLongGone || this.reliesOnOthers(peer)
     const [latest] = isUnknown && peer !== membership.self.peer ? this.#entriesAbout(peer) : []
     if (latest === undefined) return undefined
     const { name, incarnation, isAwaited } = latest
@@ -69,6 +70,13 @@ export class AbsenceReports {
     this.#forget(peer)
     this.#reports.set(peer, { name, incarnation, until, isAwaited, source: 'adopted' })
     return { ...latest, until }
+  }
+
+  /** Whether the peer has died in a full mesh before this node had a link with it, as just after this node's join. */
+  reliesOnOthers(peer: string): boolean {
+    const { membership, reconnections } = this.#components
+    if (membership.partial || membership.member(peer)?.state !== 'dead') return false
+    return !reconnections.isReconnecting(peer) && reconnections.stateOf(peer) !== 'gone'
   }
 
   isAnnouncedElsewhere(peer: string): boolean {

@@ -35,7 +35,7 @@ interface AbsentHost {
   readonly agents: Map<string, Map<string, LostInstance>>
   /** Set if this node knows the host only from a report that had no room for its agents. */
   readonly isUnlisted?: boolean
-  /** Runs once an awaited host is back, and from the death of a host that is unawaited or only reported. */
+  /** Starts when an awaited host returns. For any other host, it starts at the host's death. */
   expiry?: Timer
 }
 
@@ -65,7 +65,11 @@ export class AbsentHosts {
       if (key.startsWith(AWAY_PREFIX)) this.#reportChanged(key.slice(AWAY_PREFIX.length))
       return
     }
-    if (event.kind === 'member-down' && event.reason === 'dead') this.#reports.witness(event.member)
+    if (event.kind === 'member-down' && event.reason === 'dead') {
+      this.#reports.witness(event.member)
+      // The router reports the host's agents first.
+      queueMicrotask(() => this.#reportChanged(peer))
+    }
     const report = this.#reports.get(peer)
     if (event.kind === 'member-up' && report?.source === 'adopted') {
       if (report.incarnation === incarnation) this.#peerChanged({ peer, state: 'up' })
@@ -77,13 +81,15 @@ export class AbsentHosts {
   /** Adopts the members' report about a host, or drops the host once the last of them has deleted it. */
   #reportChanged(peer: string): void {
     const { membership, clock } = this.#components
-    if (this.#hosts.has(peer) || this.#unawaited.has(peer)) {
+    const awaitsReport = this.#reports.get(peer) === undefined && this.#reports.reliesOnOthers(peer)
+    if (!awaitsReport && (this.#hosts.has(peer) || this.#unawaited.has(peer))) {
       const isHearsay = this.#reports.get(peer)?.source === 'adopted' && membership.member(peer)?.state !== 'alive'
       if (isHearsay && !this.#reports.isAnnouncedElsewhere(peer)) this.#drop(peer)
       return
     }
     const report = this.#reports.adopt(peer)
     if (report === undefined) return
+    this.#drop(peer)
     const expiry = clock.after(report.until - clock.now(), () => this.#drop(peer))
     const host: AbsentHost = { agents: new Map(), isUnlisted: report.instances === undefined, expiry }
     for (const [name, instance, types] of report.instances ?? [])
@@ -123,9 +129,11 @@ export class AbsentHosts {
     }
     const hosts = kind === 'agent-down' ? this.#tableFor(peer) : undefined
     if (hosts === undefined) return
-    const { clock, resumeTimeout } = this.#components
+    const { clock, resumeTimeout, announceTimeout } = this.#components
     const host: AbsentHost = hosts.get(peer) ?? { agents: new Map() }
-    if (hosts === this.#unawaited) host.expiry ??= clock.after(resumeTimeout, () => this.#drop(peer, [hosts]))
+    // The nodes that had a link with the host report it soon, unless they have found that its process has ended.
+    const keep = this.#reports.reliesOnOthers(peer) ? announceTimeout : resumeTimeout
+    if (hosts === this.#unawaited) host.expiry ??= clock.after(keep, () => this.#drop(peer, [hosts]))
     add(host, name, { peer, instance, operations })
     hosts.set(peer, host)
   }

@@ -62,6 +62,25 @@ describe('a node that joins while a host is absent', () => {
     assert.deepEqual(received[ABSENT]!.toSorted(), ['all', 'one'])
   })
 
+  it('waits for a host that was declared dead only after the join', async () => {
+    await start()
+    isolate(ABSENT)
+    const admin = await join()
+    await mesh.advance(25_000)
+    const sent = sendToAll(admin, 30_000)
+    await mesh.advance(3_000)
+    mesh.heal()
+    assert.equal(await mesh.run(sent), 2)
+  })
+
+  it('does not expect a host that crashed just before the join for longer than a few seconds', async () => {
+    await start()
+    mesh.crash(ABSENT)
+    const admin = await join()
+    await mesh.advance(15_000)
+    assert.deepEqual([await outcomeAt(admin), (await mesh.run(admin.discover({ name: 'cache' }))).length], [1, 1])
+  })
+
   it('keeps the deadline after every node that saw the outage has been replaced', async () => {
     await start()
     const began = mesh.now
