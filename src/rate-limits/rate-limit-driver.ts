@@ -14,6 +14,7 @@ import type { Store } from '../storage/types.ts'
 import { isSameQuota } from './core/quotas.ts'
 import { RateLimiter } from './rate-limiter.ts'
 import { StoredBuckets } from './stored-buckets.ts'
+import { StoredCount } from './stored-count.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimitDriverComponents {
@@ -74,7 +75,8 @@ export class RateLimitDriver implements LinkHandler {
       this.#entries(id)
         .values()
         .some((entry) => entry?.informed)
-    const limit = new RateLimiter({ clock, membership, copies, emit, send, isServed, stored: this.#stored }, definition)
+    const storage = { stored: this.#stored, storedCount: new StoredCount(this.#components.store(), id) }
+    const limit = new RateLimiter({ clock, membership, copies, emit, send, isServed, ...storage }, definition)
     this.#limits.set(id, limit)
     limit.start(() => this.#sync(limit, this.#entries(id)))
     return asRateLimit(limit)

@@ -13,12 +13,14 @@ import { LeaseBucket } from './core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
 import { fillTimeOf, refillTimeOf } from './core/quotas.ts'
 import type { Limit, StoredBuckets } from './stored-buckets.ts'
+import type { StoredCount } from './stored-count.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimiterComponents {
   clock: Clock
   membership: Membership
   stored: StoredBuckets
+  storedCount: StoredCount
   copies: StoredCopies
   /** Whether another live participant has the newest buckets. */
   isServed: () => boolean
@@ -160,6 +162,7 @@ export class RateLimiter {
         this.#machine.table.changed = new Set()
       if (!this.definition.distributed) this.handle({ kind: 'settle' })
       else {
+        this.handle({ kind: 'recover', count: this.#components.storedCount.count })
         share()
         void this.#settle()
       }
@@ -301,6 +304,7 @@ export class RateLimiter {
     const { table } = this.#machine
     if (!this.#entry.informed && this.isShared && this.#hasNewestBuckets) this.#announce()
     if (this.#storeTimer === undefined && table.changed?.size && !this.#mayBeOutdated) this.#storeSoon()
+    if (this.#hasSettled) this.#components.storedCount.set(this.#machine.expected)
     if (this.#machine.isReady) this.#ready?.resolve()
     if (this.#awaited?.isMet()) this.#awaited.resolve()
     this.#wakeup.arm()
@@ -432,6 +436,7 @@ export class RateLimiter {
     this.#storeTimer?.cancel()
     this.#holderTimer?.cancel()
     this.#awaited?.resolve()
+    if (this.#hasSettled) this.#components.storedCount.set(1)
     if (isShared) this.#components.membership.delete(ENTRY_PREFIX + this.definition.id)
   }
 }

@@ -381,6 +381,40 @@ describe('a deployment during a partition', () => {
   })
 })
 
+describe('a seed that restarts after a crash', () => {
+  async function crash(hosts: Hosts): Promise<void> {
+    for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)
+    await hosts.advance(5_000)
+    hosts.crash('cloud')
+    await hosts.advance(15_000)
+    assert.equal(await hosts.take('office', 'ann'), 20)
+  }
+
+  it('withholds the shares of the hosts that are away by then, until they are back', async () => {
+    await using hosts = new Hosts('cloud', 'office', 'laptop')
+    await crash(hosts)
+    for (const host of ['office', 'laptop']) hosts.world.pause(hosts.label(host))
+    for (const _ of [1, 2]) {
+      await hosts.start('cloud')
+      await hosts.advance(5_000)
+      hosts.crash('cloud')
+    }
+    await hosts.start('cloud')
+    assert.equal(await hosts.take('cloud', 'ann'), 10)
+    for (const host of ['office', 'laptop']) hosts.world.resume(hosts.label(host))
+    await hosts.advance(30_000)
+    assert.deepEqual([await hosts.take('cloud', 'ann'), await hosts.take('cloud', 'bob')], [0, 30])
+  })
+
+  it('withholds nothing once it has met the others', async () => {
+    await using hosts = new Hosts('cloud', 'office', 'laptop')
+    await crash(hosts)
+    await hosts.start('cloud')
+    for (const host of ['laptop', 'office']) await hosts.stop(host)
+    assert.equal(await hosts.take('cloud', 'bob'), 30)
+  })
+})
+
 describe('a daily quota on a bad network', () => {
   for (const taker of ['cloud', 'office']) {
     it(`loses no tokens of the ${taker} host when connections break during grants`, async () => {

@@ -66,6 +66,11 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     return false
   }
 
+  /** See `LimitParticipants.expected`. */
+  get expected(): number {
+    return this.#state.participants.expected
+  }
+
   get table(): Pick<
     BucketTable,
     'size' | 'rest' | 'quota' | 'buckets' | 'used' | 'hasHistory' | 'isInformed' | 'changed' | 'unstored'
@@ -100,6 +105,9 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       case 'restore':
         state.table.restore(input.buckets, input.rest, input.age)
         participants.restore(input.reserved)
+        return false
+      case 'recover':
+        participants.recover(input.count)
         return false
       case 'settle':
         state.isSettled = true

@@ -39,6 +39,8 @@ export type LeaseInput =
   | { kind: 'cancel'; ticket: number; key: string }
   /** Adds buckets that were stored `age` ms ago. `rest` is the bucket of all other keys. */
   | { kind: 'restore'; buckets: readonly Bucket[]; rest: number; age: number; reserved: Reservation }
+  /** The previous process has crashed while `count` participants were alive. */
+  | { kind: 'recover'; count: number }
   /** This node may use its share: its stored buckets are restored, and all live members know that it takes part. */
   | { kind: 'settle' }
   /** This node has lost or regained the mesh, which resets its seniority. It grants nothing until it settles. */

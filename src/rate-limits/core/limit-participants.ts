@@ -67,6 +67,8 @@ export class LimitParticipants {
   /** The failed participants that this node knows from other nodes or from its disk, by `node`. */
   readonly #inherited = new Map<number, Withheld>()
   #reservation: Reservation = []
+  /** How many participants were alive when this node crashed. The others may have granted tokens since. */
+  #beforeCrash: { count: number; forgetAt: number } | undefined
   #now = 0
   #parts = 1
   #quota: Quota
@@ -160,7 +162,7 @@ export class LimitParticipants {
     this.#live.delete(peer)
     if (left) this.#addDeparted(sharer.mark)
     else if (!this.#departed.has(sharer.mark)) {
-      const keep = Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
+      const keep = this.#keep
       const until = Math.floor(this.#options.wallTime() + Math.min(keep, MAX_WITHHELD_MS))
       const times = { lostAt: now, forgetAt: now + keep, until }
       const lost = { ...sharer, ...times, departure: this.#sequence++, share: 1 / this.#count }
@@ -202,6 +204,22 @@ export class LimitParticipants {
     this.#derive()
   }
 
+  /** The number of participants that a restart after a crash must allow for. */
+  get expected(): number {
+    return Math.max(this.#live.size, this.#beforeCrash?.count ?? 1)
+  }
+
+  /** Withholds the shares of the others until they are back, or until a node that knows more is the owner. */
+  recover(count: number): void {
+    this.#beforeCrash = { count, forgetAt: this.#now + this.#keep }
+    this.#derive()
+  }
+
+  /** How long a failed participant counts, in ms. */
+  get #keep(): number {
+    return Math.max(this.#options.forgetAfter, fillTimeOf(this.#quota) + NOTICE_MS)
+  }
+
   /** Call it before each input. Returns true if a failed participant stopped counting. */
   advance(now: number): boolean {
     this.#now = now
@@ -217,14 +235,17 @@ export class LimitParticipants {
     for (const [peer, { missedIn }] of this.#lost)
       if (missedIn !== undefined && missedIn <= newest) this.#lost.delete(peer)
     const lost = [...this.#lost.values()]
-    const inheritedFor = this.#inherit(live)
-    this.#forgetAt = Math.min(this.#now + inheritedFor, ...lost.map(({ forgetAt }) => forgetAt))
+    this.#elect()
+    const { count = 1, forgetAt = 0 } = this.#beforeCrash ?? {}
+    const isRecovering = count > live.length && forgetAt > this.#now && this.#owner === this.#options.self
+    if (!isRecovering) this.#beforeCrash = undefined
+    const withheld = isRecovering ? [...lost, { forgetAt }] : lost
+    this.#forgetAt = Math.min(this.#now + this.#inherit(live), ...withheld.map(({ forgetAt }) => forgetAt))
     this.#count = peakOf(live, lost)
-    this.#parts = Math.max(this.#count, live.length / usableShare(live.length, this.#withheld(lost)))
+    this.#parts = Math.max(this.#count, this.expected / usableShare(this.expected, this.#withheld(lost)))
     const reservation = this.#withheld(lost.filter(({ missedIn }) => missedIn === undefined))
     if (JSON.stringify(reservation) !== JSON.stringify(this.#reservation)) this.#reservation = reservation
     this.#quota = [...live, ...lost].map(({ quota }) => quota).reduce(lowerQuota)
-    this.#elect()
   }
 
   /** Adopts the announced shares, and drops those that are free. Returns the ms until the next one is free. */
