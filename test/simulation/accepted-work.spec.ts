@@ -21,7 +21,8 @@ const REACHED = [
   /# ada got [1-9]/,
   / ERR_NOT_JOINED /,
   / abandoned \{"/,
-  / wakes$/
+  / wakes$/,
+  / is ready again$/
 ]
 
 /** Resolves with the scenario's notes. */

@@ -54,6 +54,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a map is still ready after a sleep',
+    seed: 21,
     file: 'src/gossip/map-sync.ts',
     find: 'if (!membership.isJoined || membership.joins !== this.#mergingInJoin) return true',
     replace: ''
@@ -61,6 +62,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a map is ready from an older copy while the newest is away',
+    seed: 19,
     file: 'src/gossip/map-holders.ts',
     find: 'holder.progress <= progress',
     replace: 'progress > 0'
@@ -68,6 +70,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'the holders of a map announce its progress only when they stop',
+    seed: 68,
     file: 'src/gossip/copy-announcer.ts',
     find: 'others < savedProgress && others <= this.#others',
     replace: 'false'
@@ -75,6 +78,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a restarted node announces a stored map without its progress',
+    seed: 19,
     file: 'src/gossip/maps.ts',
     find: 'holdAt(ENTRY_PREFIX + id, progress)',
     replace: 'holdAt(ENTRY_PREFIX + id, 1)'
@@ -82,6 +86,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'an older copy of a map passes the newest by writes of its own',
+    seed: 323,
     file: 'src/gossip/shared-map.ts',
     find: 'this.isLoaded && this.#c.isCurrent()',
     replace: 'this.isLoaded'
@@ -90,6 +95,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'the last replica of a map stops without an error',
+    seed: 293,
     file: 'src/gossip/map-sync.ts',
     find: 'allAreEnding ? map.unseen : map.state.size',
     replace: 'allAreEnding ? map.unseen : map.unseen'
@@ -120,7 +126,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a waking node passes on the members that have stopped meanwhile',
-    seed: 95,
+    seed: 26,
     file: 'src/membership/core/catch-up.ts',
     find: 'begin(ms: number): void {',
     replace: 'begin(ms: number): void { return'

@@ -12,6 +12,8 @@ import type { Process } from '../process.ts'
 import type { Pattern, Program } from '../program.ts'
 
 const SETTING = 'model'
+/** The default `gossip.interval`. */
+const ROUND_MS = 1_000
 /** A process that stands still for less than the failure timeout has not left the mesh, and its replica just lags. */
 const LAG_MS = 5_000 + SPREAD_MS
 
@@ -20,6 +22,8 @@ interface Change {
   readonly at: number
   /** When each replica was first seen to have the change. */
   readonly seen: Map<Process, number>
+  /** The storages of the replicas that were in contact with its process afterwards. Samples miss a short-lived value. */
+  readonly reached: Set<string>
   /** Since when each process could know that a disk has the change. */
   readonly told: Map<Process, number>
   /** The changes that its process lacked when it made this one, although it could know of them. */
@@ -78,7 +82,11 @@ export class Maps implements Pattern {
   #newChange(by: Process): Change {
     const { now } = this.#program
     const despite = this.#lackedBy(by).flatMap(([, change]) => (this.#couldKnow(by, change) ? change : []))
-    return { by, at: now, seen: new Map([[by, now]]), told: new Map(), despite }
+    return { by, at: now, seen: new Map([[by, now]]), reached: new Set(), told: new Map(), despite }
+  }
+
+  #changes(): Change[] {
+    return [...this.#keys.values().flatMap(({ write, deletion }) => [write, deletion ?? []].flat()), ...this.#defaults]
   }
 
   /** The latest change of each key, if the replica does not show it. */
@@ -107,8 +115,7 @@ export class Maps implements Pattern {
     program.contacts.sample()
     const lacked = this.#lackedBy(process)
     const isFirst = this.#ready.values().every((other) => other === process)
-    const changes = [...this.#keys.values()].flatMap(({ write, deletion }) => [write, deletion ?? []].flat())
-    const held = [...changes, ...this.#defaults].filter((one) => !lacked.some(([, change]) => change === one))
+    const held = this.#changes().filter((one) => !lacked.some(([, change]) => change === one))
     for (const [key, change] of lacked) {
       if (!this.#couldKnow(process, change)) continue
       // The processes that wait for a seed to found the mesh are no members of it yet.
@@ -163,6 +170,10 @@ export class Maps implements Pattern {
     const program = this.#program
     for (const [process, map] of this.#replicas) {
       if (!process.isActive) continue
+      for (const { by, at, reached } of this.#changes()) {
+        const isReached = at < program.now - ROUND_MS && program.contacts.areTogether(by, process, ROUND_MS)
+        if (isReached && this.#ready.has(process)) reached.add(process.storage)
+      }
       for (const [key, { write, deletion }] of this.#keys) {
         const isPresent = key === SETTING ? typeof map.get(key) === 'number' : map.has(key)
         const change = isPresent ? write : write.seen.has(process) ? deletion : undefined
@@ -229,6 +240,6 @@ export class Maps implements Pattern {
   }
 }
 
-function hasStored({ storage }: Process, { seen }: Change): boolean {
-  return seen.keys().some((process) => process.storage === storage)
+function hasStored({ storage }: Process, { seen, reached }: Change): boolean {
+  return reached.has(storage) || seen.keys().some((process) => process.storage === storage)
 }
