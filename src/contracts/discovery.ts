@@ -190,7 +190,7 @@ export class Discovery {
       const message = `\`discover()\` got no complete answer from ${nodes}. One node's answer may have at most ${MAX_ANSWER_BYTES} bytes. Use a narrower query.`
       return new MeshError('ERR_LIMIT', message, options)
     }
-    const message = `\`discover()\` timed out without an answer from ${nodes}. Retry later, pass a larger "timeout", or ask for other agents by "name".`
+    const message = `\`discover()\` timed out without an answer from ${nodes}. Retry later, or ask only for agents that run elsewhere.`
     return new MeshError('ERR_TIMEOUT', message, options)
   }
 
@@ -323,7 +323,7 @@ export class Discovery {
       await this.#fetchDetails(peer, query, offers[i]!, found)
       missing.delete(peer)
     }
-    // Another host may have supplied the details that one has failed to.
+    // A host that failed is not missing if another host supplied the same details.
     for (const [i, peer] of peers.entries())
       if (!missing.has(peer) && offers[i]!.some(isUnfilled)) missing.set(peer, undefined)
     return agents.map((agent) => ({

@@ -53,7 +53,8 @@ function receiptsOf(members: readonly CopyTarget[], results: readonly PromiseSet
   if (receipts.length === 0) throw first.error
   throw new MeshError(
     isErrorCode(first.code) ? first.code : 'ERR_HANDLER',
-    `The send failed for ${refused.length} of ${results.length} instances. First error: ${first.message}`,
+    `The send failed for ${refused.length} of ${results.length} instances, and the others have the message. ` +
+      `First error, for node ${refused[0]!.peer}: ${first.message}`,
     { cause: first.error, details: { receipts, refused } }
   )
 }
