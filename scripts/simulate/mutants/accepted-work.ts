@@ -110,7 +110,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a stop does not count the rumours that it abandons',
-    seed: 959,
+    seed: 5136,
     file: 'src/gossip/gossip.ts',
     find: 'rumours: this.#abandoned',
     replace: 'rumours: 0'
