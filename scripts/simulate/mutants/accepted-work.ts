@@ -62,7 +62,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a map is ready from an older copy while the newest is away',
-    seed: 19,
+    seed: 68,
     file: 'src/gossip/map-holders.ts',
     find: 'holder.progress <= progress',
     replace: 'progress > 0'
@@ -70,7 +70,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'the holders of a map announce its progress only when they stop',
-    seed: 68,
+    seed: 323,
     file: 'src/gossip/copy-announcer.ts',
     find: 'others < savedProgress && others <= this.#others',
     replace: 'false'
@@ -78,7 +78,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a restarted node announces a stored map without its progress',
-    seed: 19,
+    seed: 68,
     file: 'src/gossip/maps.ts',
     find: 'holdAt(ENTRY_PREFIX + id, progress)',
     replace: 'holdAt(ENTRY_PREFIX + id, 1)'
