@@ -1,9 +1,9 @@
 /** Numbers the exactly-once messages that have a caller-supplied id. */
 
-import { hash } from 'node:crypto'
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { IdSource } from '../../../protocols/envelope/message/id.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { hashText } from '../../base/core/hash.ts'
 
 const MAX_SERIES = 16_384
 
@@ -18,9 +18,13 @@ export class Serials {
   /** `ids` has just generated an id, which gives a new series its own lineage. */
   next({ source, routing }: AttributeSet, ids: IdSource): string {
     const name = `${source} ${routing?.target}`
-    const series = this.#series.get(name) ?? new IdSource(hash('sha256', ids.text(), 'buffer'))
+    const series = this.#series.get(name) ?? new IdSource(entropyOf(ids.text()))
     this.#series.touch(name, series)
     series.next(ids.ms)
     return series.text()
   }
+}
+
+function entropyOf(id: string): Uint8Array {
+  return Uint8Array.from({ length: 8 }, (_, i) => hashText(i + id))
 }
