@@ -294,6 +294,23 @@ describe('a laptop that sleeps through a deployment', () => {
     assert.deepEqual([await hosts.take('laptop', 'ann'), await hosts.take('laptop', 'bob')], [27, 0])
   })
 
+  it('withholds the share of a host that has granted tokens and stopped meanwhile', async () => {
+    await using hosts = new Hosts('office')
+    await hosts.start('cloud', null)
+    for (const host of ['office', 'laptop']) await hosts.start(host)
+    hosts.world.pause(hosts.label('laptop'))
+    assert.equal(await hosts.take('office', 'ann'), 15)
+    await hosts.stop('office')
+    hosts.world.resume(hosts.label('laptop'))
+    await hosts.advance(10_000)
+    await hosts.start('spare')
+    await hosts.stop('laptop')
+    // The laptop has received the first debit on waking.
+    assert.equal(await hosts.take('spare', 'ann'), 14)
+    await hosts.start('office')
+    assert.deepEqual([await hosts.take('spare', 'ann'), await hosts.take('spare', 'bob')], [0, 30])
+  })
+
   it('leaves the share of a host that has crashed meanwhile withheld', async () => {
     await using hosts = new Hosts('laptop')
     for (const host of ['cloud', 'office', 'laptop']) await hosts.start(host)

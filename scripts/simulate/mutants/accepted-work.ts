@@ -119,7 +119,7 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'the share of a quota is withheld after a graceful stop',
     file: 'src/rate-limits/core/limit-participants.ts',
-    find: 'if (left) this.#addDeparted(sharer.mark)',
+    find: 'if (left && !isMissed) this.#addDeparted(sharer.mark)',
     replace: 'if (false) this.#addDeparted(sharer.mark)'
   },
   // What is gone stays gone.

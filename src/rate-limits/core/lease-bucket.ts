@@ -111,6 +111,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
         return false
       case 'settle':
         state.isSettled = true
+        participants.back()
         return false
       case 'unsettle':
         if (state.isSettled) participants.away(now)

@@ -29,6 +29,7 @@ export interface Participation {
   /** The quota that it declares. Default: this node's. */
   quota?: Quota | undefined
   reserved?: Reservation | undefined
+  informed?: boolean | undefined
   durable?: boolean | undefined
   stopping?: boolean | undefined
 }

@@ -19,8 +19,6 @@ interface Sharer extends Participation {
   mark: number
   /** The sequence number of its arrival. A node that returns while it still counts keeps the number. */
   arrival: number
-  /** How often this node had been away when it first met this incarnation. */
-  metAfter: number
 }
 
 interface LostSharer extends Sharer {
@@ -33,8 +31,8 @@ interface LostSharer extends Sharer {
   forgetAt: number
   /** When the nodes that inherit its share free it, in ms since the Unix epoch. */
   until: number
-  /** The number of this node's absence, if that may be the only reason for the loss. */
-  missedIn?: number
+  /** Whether this node's own absence may be the only reason for the loss. */
+  isMissed: boolean
 }
 
 /**
@@ -48,10 +46,11 @@ interface LostSharer extends Sharer {
  * The shares of failed nodes are announced as a reservation, which later participants inherit and announce in turn. They
  * leave it unused, so a deployment does not free it.
  *
- * The exception is a node that was itself away, because it cannot tell a failure from a graceful stop that it has missed.
- * It forgets the participants that it lost in that absence once it meets a new one. The mesh has then gone on without this
- * node, and withholds the shares of the failures that it saw. Participants from before the absence prove nothing, because
- * they may have been cut off at the same time.
+ * A node that was itself away cannot tell a failure from a graceful stop, and lacks the grants of the nodes that have left.
+ * It forgets the participants that it has missed once it meets a new one. The mesh has then gone on without this node, and
+ * withholds the shares of the failures that it saw. If a missed participant has a disk, the new one must have the buckets
+ * already. Otherwise the missed participants count as failed, because that disk may have grants that no running node knows.
+ * Participants from before the absence prove nothing, because they may have been cut off at the same time.
  */
 export class LimitParticipants {
   readonly #options: LeaseBucketOptions
@@ -60,8 +59,10 @@ export class LimitParticipants {
   /** The marks of the latest participants to leave gracefully, oldest first. */
   readonly #departed = new Set<number>()
   #sequence = 0
-  #absences = 0
-  #awayAt = Number.NEGATIVE_INFINITY
+  /** Set from the loss of the mesh until this node settles again. */
+  #isAway = false
+  /** The best of the participants that were new to this node since its latest absence. */
+  #met: 'informed' | 'uninformed' | undefined
   #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
   /** The failed participants that this node knows from other nodes or from its disk, by `node`. */
@@ -140,18 +141,18 @@ export class LimitParticipants {
 
   /** Adds or updates a participant. */
   up(peer: string, participation: Participation): void {
-    const { life, quota = this.#options.definition } = participation
+    const { life, informed, quota = this.#options.definition } = participation
     const mark = memberHash(peer, String(life)) >>> 0
     const known = this.#live.get(peer) ?? this.#lost.get(peer)
     const arrival = known?.arrival ?? this.#sequence++
-    const metAfter = known?.mark === mark ? known.metAfter : this.#absences
+    if (known?.mark !== mark && this.#met !== 'informed') this.#met = informed ? 'informed' : 'uninformed'
     const node = hashText(peer) >>> 0
     // A node that sleeps may still reserve the share of the earlier incarnation.
     const earlier = this.#lost.get(peer) ?? this.#inherited.get(node)
     if (earlier !== undefined) this.#addDeparted(earlier.mark)
     this.#departed.delete(mark)
     this.#lost.delete(peer)
-    this.#live.set(peer, { ...participation, quota, node, mark, arrival, metAfter })
+    this.#live.set(peer, { ...participation, quota, node, mark, arrival })
     this.#derive()
   }
 
@@ -160,29 +161,37 @@ export class LimitParticipants {
     const sharer = this.#live.get(peer)
     if (sharer === undefined) return
     this.#live.delete(peer)
-    if (left) this.#addDeparted(sharer.mark)
+    const isMissed = this.#isAway
+    if (left && !isMissed) this.#addDeparted(sharer.mark)
     else if (!this.#departed.has(sharer.mark)) {
       const keep = this.#keep
       const until = Math.floor(this.#options.wallTime() + Math.min(keep, MAX_WITHHELD_MS))
       const times = { lostAt: now, forgetAt: now + keep, until }
-      const lost = { ...sharer, ...times, departure: this.#sequence++, share: 1 / this.#count }
-      this.#lost.set(peer, lost)
-      this.#noteIfMissed(lost)
+      this.#lost.set(peer, { ...sharer, ...times, isMissed, departure: this.#sequence++, share: 1 / this.#count })
     }
     this.#derive()
   }
 
-  /** This node has lost the mesh, or has woken from a sleep. */
+  /** This node has lost the mesh, or has woken from a sleep. A node that is cut off loses its peers just before it notices. */
   away(now: number): void {
-    this.#absences++
-    this.#awayAt = now
-    for (const lost of this.#lost.values()) this.#noteIfMissed(lost)
+    this.#isAway = true
+    this.#met = undefined
+    for (const lost of this.#lost.values()) lost.isMissed ||= now - lost.lostAt <= NOTICE_MS
   }
 
-  /** A node that is cut off loses its peers just before it notices, and a node that wakes loses them just after. */
-  #noteIfMissed(lost: LostSharer): void {
-    if (lost.metAfter < this.#absences && Math.abs(lost.lostAt - this.#awayAt) <= NOTICE_MS)
-      lost.missedIn ??= this.#absences
+  /** This node has settled, so it knows all live participants. */
+  back(): void {
+    this.#isAway = false
+    this.#derive()
+  }
+
+  #reviewMissed(): void {
+    const missed = [...this.#lost].filter(([, { isMissed }]) => isMissed)
+    const areFailed = this.#met !== 'informed' && missed.some(([, { durable }]) => durable)
+    for (const [peer, lost] of missed) {
+      if (areFailed) lost.isMissed = false
+      else if (this.#met !== undefined) this.#lost.delete(peer)
+    }
   }
 
   /** Takes note of departures that another node has seen. */
@@ -231,9 +240,7 @@ export class LimitParticipants {
 
   #derive(): void {
     const live = [...this.#live.values()]
-    const newest = live.reduce((most, { metAfter }) => Math.max(most, metAfter), 0)
-    for (const [peer, { missedIn }] of this.#lost)
-      if (missedIn !== undefined && missedIn <= newest) this.#lost.delete(peer)
+    if (!this.#isAway) this.#reviewMissed()
     const lost = [...this.#lost.values()]
     this.#elect()
     const { count = 1, forgetAt = 0 } = this.#beforeCrash ?? {}
@@ -243,7 +250,7 @@ export class LimitParticipants {
     this.#forgetAt = Math.min(this.#now + this.#inherit(live), ...withheld.map(({ forgetAt }) => forgetAt))
     this.#count = peakOf(live, lost)
     this.#parts = Math.max(this.#count, this.expected / usableShare(this.expected, this.#withheld(lost)))
-    const reservation = this.#withheld(lost.filter(({ missedIn }) => missedIn === undefined))
+    const reservation = this.#withheld(lost.filter(({ isMissed }) => !isMissed))
     if (JSON.stringify(reservation) !== JSON.stringify(this.#reservation)) this.#reservation = reservation
     this.#quota = [...live, ...lost].map(({ quota }) => quota).reduce(lowerQuota)
   }

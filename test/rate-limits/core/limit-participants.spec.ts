@@ -38,24 +38,27 @@ describe('LimitParticipants', () => {
     assert.deepEqual([early.parts, late.parts], [1, 1])
   })
 
-  it('forgets the nodes that it lost while it was away once it meets a new one, but not a failure that it saw', () => {
-    const sharers = participants(86_400)
-    const peers = ['seen', 'before', 'after', 'returns']
-    for (const peer of peers) sharers.up(peer, { life: 1, since: 1 })
-    sharers.down('seen', false, 0)
-    sharers.down('before', false, 3_600_000)
-    sharers.away(3_601_000)
-    for (const peer of ['after', 'returns']) sharers.down(peer, false, 3_602_000)
-    const isReserved = (peer: string): boolean => sharers.reservation.some(({ node }) => node === hashText(peer) >>> 0)
-    const counted = () => [sharers.count, [...peers, 'new'].filter(isReserved)]
-    sharers.up('returns', { life: 1, since: 2 })
-    assert.deepEqual(counted(), [5, ['seen']])
-    sharers.up('new', { life: 2, since: 2 })
-    assert.deepEqual(counted(), [3, ['seen']])
-    sharers.down('new', false, 3_603_000)
-    sharers.up('newer', { life: 3, since: 3 })
-    assert.deepEqual(counted(), [3, ['seen', 'new']])
-  })
+  for (const [met, informed, reserved] of [
+    ['a new node that has the buckets', true, ['seen']],
+    ['only a new node without the buckets', false, ['seen', 'before', 'after', 'left']]
+  ] as const) {
+    it(`reserves the shares of ${reserved.join(', ')} if it meets ${met} after an absence`, () => {
+      const sharers = participants(86_400)
+      const peers = ['seen', 'before', 'after', 'left', 'returns']
+      const isReserved = (peer: string): boolean =>
+        sharers.reservation.some(({ node }) => node === hashText(peer) >>> 0)
+      for (const peer of peers) sharers.up(peer, { life: 1, since: 1, durable: peer === 'left' })
+      sharers.down('seen', false, 0)
+      sharers.down('before', false, 3_600_000)
+      sharers.away(3_601_000)
+      for (const peer of ['after', 'left', 'returns']) sharers.down(peer, peer === 'left', 3_602_000)
+      sharers.up('returns', { life: 1, since: 2, informed: true })
+      assert.deepEqual(peers.filter(isReserved), ['seen'])
+      sharers.up('new', { life: 2, since: 2, informed })
+      sharers.back()
+      assert.deepEqual(peers.filter(isReserved), reserved)
+    })
+  }
 })
 
 describe('an inherited reservation', () => {
