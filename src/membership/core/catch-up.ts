@@ -53,9 +53,9 @@ export class CatchUp {
     const view = this.#view
     if (!this.#isActive && view.unconfirmed.size === 0) return
     // A restarted peer whose clock was set back has to see its former record before it can replace it.
-    for (const { peer, freshness } of view.contacts.values()) {
+    for (const { peer, received, freshness } of view.contacts.values()) {
       const member = view.known.get(peer)
-      if (member !== undefined && freshness !== 'stale') confirmMember(view, member)
+      if (member !== undefined && received && freshness !== 'stale') confirmMember(view, member)
     }
     const { failureTimeout } = view.options
     const idle = (view.steady - Math.max(view.confirmedAt, this.#advisedAt ?? view.confirmedAt)) / failureTimeout

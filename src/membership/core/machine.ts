@@ -4,7 +4,7 @@ import type { Bound } from '../../base/core/round-trip.ts'
 import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
-import { CatchUp, confirmMember } from './catch-up.ts'
+import { CatchUp } from './catch-up.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
@@ -290,10 +290,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     if (peer === view.own.peer || view.contacts.has(peer)) return
     const contact = view.connect(peer)
     const member = view.known.get(peer)
-    if (member?.isLive) {
-      met(view, member)
-      confirmMember(view, member)
-    }
+    // The peer may have restarted, so its connection does not confirm the record that this node has.
+    if (member?.isLive) met(view, member)
     this.#dialer.connected(peer)
     if (view.ready && !wouldDuplicate(view, contact)) askFor(view, contact, false)
   }

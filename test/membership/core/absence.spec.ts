@@ -69,6 +69,24 @@ describe('membership after an absence', () => {
     })
   }
 
+  it('does not pass on the earlier record of a peer that connects after its restart', () => {
+    const network = begin(names(2), { seed: 1 }, () => 0.5, 500, 1)
+    assertConverges(network, 10_000, 'at the start')
+    const sleeper = network.nodes.get('n00')!
+    sleeper.stalledUntil = network.now + 20_000
+    network.crash('n01')
+    network.run(20_100)
+    network.feed(sleeper, { kind: 'disconnected', peer: 'n01' })
+    // The restarted peer has connected, but its new record is still on its way.
+    network.feed(sleeper, { kind: 'connected', peer: 'n01' })
+    const newcomer = network.start('new', { bootstrap: ['n00'] })
+    network.run(2_000)
+    assert.deepEqual(
+      newcomer.events.flatMap(({ kind, member }) => (kind === 'member-up' ? member.record.peer : [])),
+      ['n00']
+    )
+  })
+
   it('accepts its only peer after a restart with the clock set back', () => {
     const network = begin(names(2), { seed: 1 }, () => 0.5, 500, 1)
     assertConverges(network, 10_000, 'at the start')
