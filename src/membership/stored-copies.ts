@@ -138,7 +138,7 @@ export class StoredCopies {
       else if (key.startsWith(ABSENT_PREFIX)) {
         const item = key.slice(ABSENT_PREFIX.length)
         if (this.#remember(item, readAbsentEntry(value)) && this.#isAnnouncer()) this.#announce(item)
-      } else if (isBackWithoutCopy(event.member, key, this.#absent.get(key))) this.#forget(key)
+      } else if (isBack(event.member, key, this.#absent.get(key))) this.#forget(key)
     } else if (event.kind === 'member-down' || event.kind === 'member-up') {
       if (event.kind === 'member-down' && event.reason !== 'evicted')
         for (const [item, holder] of this.#heldBy(event.member)) this.#remember(item, holder)
@@ -161,7 +161,7 @@ export class StoredCopies {
     if (holder.until <= now || holder.until > now + 2 * MAX_ABSENCE_MS) return false
     if (!this.#isNewer(holder, this.#absent.get(item)) || this.#covers(this.#own.get(item), holder)) return false
     for (const member of this.#membership.members())
-      if (this.#covers(entryOf(member, item), holder) || isBackWithoutCopy(member, item, holder)) return false
+      if (this.#covers(entryOf(member, item), holder) || isBack(member, item, holder)) return false
     this.#absent.set(item, holder)
     this.revision++
     if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!)
@@ -219,9 +219,9 @@ function compare(a: Pick<CopyHolder, 'progress' | 'asOf'>, b: CopyHolder): numbe
   return (a.progress ?? 0) - (b.progress ?? 0) || a.asOf - b.asOf
 }
 
-/** Whether the member is the holder, and has the item again but announces no copy. Waiting for it would never end. */
-function isBackWithoutCopy(member: Member, item: string, holder: CopyHolder | undefined): boolean {
-  return member.record.peer === holder?.peer && member.entries.has(item) && entryOf(member, item) === undefined
+/** Whether the member is the holder, and announces the item or its copy. A record could promise more than it has, and never end. */
+function isBack(member: Member, item: string, holder: CopyHolder | undefined): boolean {
+  return member.record.peer === holder?.peer && (member.entries.has(item) || entryOf(member, item) !== undefined)
 }
 
 function entryOf({ entries }: Member, item: string): StoredEntry | undefined {

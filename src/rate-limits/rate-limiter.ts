@@ -115,7 +115,7 @@ export class RateLimiter {
   }
 
   get #asStored(): Limit {
-    return { ...this.definition, reserved: this.#entry.reserved ?? [] }
+    return { ...this.definition, reserved: (this.#hasNewestBuckets && this.#entry.reserved) || [] }
   }
 
   get #hasNewestBuckets(): boolean {
@@ -347,8 +347,8 @@ export class RateLimiter {
       case 'announce':
         this.#entry = { ...this.#entry, reserved: effect.reserved.length > 0 ? effect.reserved : undefined }
         if (this.isShared) this.#announce()
-        // Each record of buckets carries the reservation.
-        this.#machine.table.changed?.add('')
+        // Each record of buckets carries the reservation. A node without the buckets must not become their holder.
+        if (this.#hasNewestBuckets) this.#machine.table.changed?.add('')
         break
       case 'quota':
         this.#components.emit({ kind: 'rate-limit-changed', id, ...effect.quota })
