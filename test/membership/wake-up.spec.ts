@@ -118,6 +118,19 @@ describe('calls that a node makes as it wakes', () => {
     assert.equal(await wake(CLOUD, () => sendToAll('own')), 1)
   })
 
+  it('reach the former peers of a seed that has slept through its wait for them', async () => {
+    mesh = await createMesh({ nodes: [{ logger: false }, { logger: false }], disks: true })
+    await mesh.advance(15_000)
+    for (const i of [CLOUD, OFFICE]) mesh.crash(i)
+    await mesh.restart(CLOUD)
+    caller = await host(CLOUD, 'kept')
+    mesh.pause(CLOUD)
+    await mesh.restart(OFFICE)
+    await host(OFFICE, 'kept')
+    await mesh.advance(20_000)
+    assert.equal(await wake(CLOUD, () => sendToAll('kept')), 2)
+  })
+
   it('do not wait on a seed that had no peers', async () => {
     mesh = await createMesh({ nodes: [{ logger: false }] })
     caller = await host(CLOUD, 'own')

@@ -87,6 +87,8 @@ export class JoinState {
   woke(): void {
     const { live, leaving } = this.#view
     if (this.#wakeUp.isOutdated || (this.isJoined && live > 0 && !leaving)) this.#wakeUp.begin(GRACE_MS)
+    // No peer could reach this node during the sleep, so its wait for them starts again.
+    if (!this.isJoined && Number.isFinite(this.#graceUntil)) this.#graceUntil = this.#view.now + GRACE_MS
     this.#bootstrap.forgetRefusals()
     if (this.#remainsUntil !== undefined) this.#remainsUntil = Number.NEGATIVE_INFINITY
   }
