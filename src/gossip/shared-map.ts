@@ -21,7 +21,7 @@ export interface SharedMapComponents {
   random: Random
   /** Schedules a broadcast and a save for the end of the event-loop iteration. */
   changed(map: SharedMap): void
-  /** Whether the replica has all that the node knows of, so that its changes count as progress. */
+  /** Whether the replica has merged every known newer copy. Only then do its changes raise its progress. */
   isCurrent(): boolean
   ready(): Promise<void>
   flush(): Promise<void>

@@ -46,7 +46,7 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
    * write or removal that `advance` counts.
    */
   progress = 0
-  /** The difference between the progress and the map's operations. It makes up for those that a floor has dropped. */
+  /** Added to the operation count, so that progress does not fall when old writers are dropped. */
   #offset = MIN_PROGRESS
   readonly #name: string
   readonly #map: ObservedRemoveMap
