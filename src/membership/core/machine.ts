@@ -4,7 +4,7 @@ import type { Bound } from '../../base/core/round-trip.ts'
 import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
-import { CatchUp } from './catch-up.ts'
+import { CatchUp, confirmMember } from './catch-up.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
@@ -290,8 +290,11 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     if (peer === view.own.peer || view.contacts.has(peer)) return
     const contact = view.connect(peer)
     const member = view.known.get(peer)
-    // The peer may have restarted, so its connection does not confirm the record that this node has.
-    if (member?.isLive) met(view, member)
+    if (member?.isLive) {
+      met(view, member)
+      // After a sleep, the record may be that of a process which the other nodes have seen stop.
+      if (!member.isStale) confirmMember(view, member)
+    }
     this.#dialer.connected(peer)
     if (view.ready && !wouldDuplicate(view, contact)) askFor(view, contact, false)
   }
