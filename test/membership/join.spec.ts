@@ -114,6 +114,16 @@ describe('joining the mesh', () => {
     assert.deepEqual(nodes.joined, ['a', 'b', 'new'])
   })
 
+  it('waits briefly for a remembered peer that may have run on, if two others restart together', async () => {
+    const nodes = new Nodes()
+    await nodes.start('a', ['seed'], { remembered: [{ peer: 'b' }, { peer: 'c' }] })
+    await nodes.start('b', ['a'], { remembered: [{ peer: 'a' }, { peer: 'c' }] })
+    await nodes.advance(3_500)
+    assert.deepEqual(nodes.joined, [])
+    await nodes.advance(1_000)
+    assert.deepEqual(nodes.joined, ['a', 'b'])
+  })
+
   it('waits briefly on a restarted seed, unless its peers had left', async () => {
     const nodes = new Nodes()
     await nodes.start('a', [], { remembered: [{ peer: 'x' }] })

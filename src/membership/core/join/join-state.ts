@@ -43,7 +43,7 @@ export class JoinState {
   readonly #wakeUp: WakeUp
   readonly #former = new BoundedSet<string>(MAX_FORMER_PEERS)
   #plan: JoinPlan = { hasBootstrap: false, hasDiscovery: false, remembered: [] }
-  /** Until this monotonic time, only the first rule applies. */
+  /** Until this monotonic time, the node expects a peer that has joined to connect. */
   #graceUntil = Number.NEGATIVE_INFINITY
   #hadPeers = false
   /** Set while the node is alone because its last peer has left. It is joined until this monotonic time. */
@@ -131,7 +131,7 @@ export class JoinState {
     contact.isJoining = standing === 'joining'
     if (standing === 'joined') this.#wakeUp.onView()
     if (this.isJoined) this.#prompt(contact)
-    else if (standing === 'joined' || this.#former.has(contact.peer)) this.#join()
+    else if (standing === 'joined') this.#join()
     else this.review()
     if (this.isJoined) this.#former.add(contact.peer)
   }
@@ -173,7 +173,7 @@ export class JoinState {
     for (const contact of view.pick(1, isDue)) askFor(view, contact, false)
   }
 
-  /** Applies the second and third rule. */
+  /** Applies the rules that need no peer that has joined. */
   review(): void {
     const view = this.#view
     if (this.isJoined || !view.ready || view.leaving) return
@@ -187,8 +187,17 @@ export class JoinState {
     const joining = [...view.contacts.values()].filter(({ isJoining }) => isJoining).map(({ peer }) => peer)
     const mayFound = view.now >= this.#graceUntil
     const awaits = mayFound ? this.#awaited(joining) : undefined
-    if ((mayFound && this.#isSeed) || isFounder(view.own.peer, awaits, founders)) this.#join()
+    if ((mayFound && this.#isSeed) || this.#mayRejoin(joining) || isFounder(view.own.peer, awaits, founders))
+      this.#join()
     else this.#announce(joining.length === 0 ? undefined : { awaits, leads: this.#bootstrap.leads })
+  }
+
+  /** Two nodes may restart while a third runs on, so they first give the remembered peers that had not left time to connect. */
+  #mayRejoin(joining: readonly string[]): boolean {
+    if (!joining.some((peer) => this.#former.has(peer))) return false
+    const isAccountedFor = ({ peer, hasLeft }: JoinPlan['remembered'][number]): boolean =>
+      hasLeft || joining.includes(peer)
+    return this.#view.now >= this.#graceUntil || this.#plan.remembered.every(isAccountedFor)
   }
 
   get #isSeed(): boolean {
