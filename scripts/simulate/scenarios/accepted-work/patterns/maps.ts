@@ -140,7 +140,10 @@ export class Maps implements Pattern {
           holder.stoppedAt < now && [process, ...others].some(({ storage }) => storage === holder.storage)
         const isHeld = others.includes(holder) && contacts.wasThere(holder, process, SPREAD_MS) && at < now - SPREAD_MS
         const details = { key, on: process.name, holder: holder.name }
-        this.#program.must(!isStored && !isHeld, 'a ready map has the existing keys', details)
+        if (!isStored && !isHeld) continue
+        // A holder that has only just woken is not back in the view yet.
+        const hasJustWoken = !isStored && holder.sleptBetween(now - SPREAD_MS, now)
+        this.#program.must(this.#program.excuse('asleep', hasJustWoken), 'a ready map has the existing keys', details)
       }
     }
   }
