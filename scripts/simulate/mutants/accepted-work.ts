@@ -40,8 +40,8 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a node joins through a peer that has not joined',
     file: 'src/membership/core/join/join-state.ts',
-    find: "standing === 'joined' || this.#former.has(contact.peer)",
-    replace: 'true'
+    find: "else if (standing === 'joined') this.#join()",
+    replace: 'else if (true) this.#join()'
   },
   // `ready` means ready.
   {
