@@ -12,13 +12,12 @@ import {
   type StoredEntry
 } from '../../protocols/overlay/stored-copies.ts'
 import type { Clock } from '../base/ports.ts'
+import { isAnnouncer } from './announcers.ts'
 import type { Member, MembershipEvent } from './core/types.ts'
 import type { Membership } from './types.ts'
 
 /** Enough for all maps and limits of two nodes. Beyond it, the oldest record goes. */
 const MAX_ABSENT = 4_000
-/** Only the members with the lowest peer IDs announce their records, so that a large view does not repeat them. */
-const ANNOUNCERS = 8
 
 export type HolderRecord = readonly [item: string, holder: CopyHolder]
 
@@ -137,7 +136,7 @@ export class StoredCopies {
       if (key.startsWith(STORED_PREFIX)) this.#onStored(event.member, key.slice(STORED_PREFIX.length))
       else if (key.startsWith(ABSENT_PREFIX)) {
         const item = key.slice(ABSENT_PREFIX.length)
-        if (this.#remember(item, readAbsentEntry(value)) && this.#isAnnouncer()) this.#announce(item)
+        if (this.#remember(item, readAbsentEntry(value)) && isAnnouncer(this.#membership)) this.#announce(item)
       } else if (isBack(event.member, key, this.#absent.get(key))) this.#forget(key)
     } else if (event.kind === 'member-down' || event.kind === 'member-up') {
       if (event.kind === 'member-down' && event.reason !== 'evicted')
@@ -175,17 +174,11 @@ export class StoredCopies {
   #review(): void {
     if (this.#absent.size === 0) return
     const now = this.#clock.now()
-    const isAnnouncer = this.#isAnnouncer()
+    const announces = isAnnouncer(this.#membership)
     for (const [item, { until }] of this.#absent) {
       if (until <= now) this.#forget(item)
-      else if (isAnnouncer) this.#announce(item)
+      else if (announces) this.#announce(item)
     }
-  }
-
-  #isAnnouncer(): boolean {
-    const self = this.#membership.self.peer
-    const lower = Iterator.from(this.#membership.members()).filter(({ record }) => record.peer < self)
-    return lower.drop(ANNOUNCERS - 1).next().done === true
   }
 
   #announce(item: string): void {

@@ -4,11 +4,9 @@ import { MeshError } from '../../protocols/errors.ts'
 import { AWAY, AWAY_PREFIX, type AwayEntry, readAwayEntry } from '../../protocols/overlay/absent-hosts.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Reconnections } from '../links/resumption/reconnections.ts'
+import { isAnnouncer } from '../membership/announcers.ts'
 import type { Member } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
-
-/** Only the members with the lowest PeerIds announce, so that a large view does not repeat each report. */
-const ANNOUNCERS = 8
 
 export interface AbsenceReportsComponents {
   readonly clock: Clock
@@ -93,14 +91,12 @@ export class AbsenceReports {
   /** Updates this node's entries. `missingOn` returns undefined for a host that is no longer expected. */
   update(missingOn: (peer: string) => Pick<AwayEntry, 'instances'> | undefined): void {
     if (this.#reports.size === 0) return
-    const { membership } = this.#components
-    const lower = [...membership.members()].filter(({ record }) => record.peer < membership.self.peer)
+    const announces = isAnnouncer(this.#components.membership)
     for (const [peer, report] of this.#reports) {
       const missing = missingOn(peer)
       const isNeeded = (): boolean => report.source !== 'adopted' || !this.isAnnouncedElsewhere(peer)
       if (missing === undefined) this.#forget(peer)
-      else if (report.announced !== undefined || (lower.length < ANNOUNCERS && isNeeded()))
-        this.#announce(peer, report, missing)
+      else if (report.announced !== undefined || (announces && isNeeded())) this.#announce(peer, report, missing)
     }
   }
 
