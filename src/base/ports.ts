@@ -272,7 +272,7 @@ export interface DeliveryNames {
   readonly serial?: string | undefined
   /** No earlier attempt can have committed, so a `serial` that is too old for the log is left out. */
   readonly isFirstAttempt?: boolean
-  /** The name that 0.1.0 recorded. */
+  /** The name without the agent, under which a stored log of 0.1.0 has the delivery. */
   readonly former?: string | undefined
 }
 

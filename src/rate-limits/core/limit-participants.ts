@@ -61,7 +61,7 @@ export class LimitParticipants {
   #sequence = 0
   /** Set from the loss of the mesh until this node settles again. */
   #isAway = false
-  /** The best of the participants that were new to this node since its latest absence. */
+  /** Whether this node has met a new participant since its latest absence, and whether any of them had the buckets. */
   #met: 'informed' | 'uninformed' | undefined
   #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
