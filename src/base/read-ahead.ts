@@ -21,11 +21,19 @@ export class ReadAhead {
   state: 'open' | 'closing' | 'closed' = 'open'
   /** Whether every item that the source has yielded is finished. */
   isFinished = true
+  /** The numbers of items that the source has yielded, and of results that the reader has yielded in turn. */
+  items = 0
+  results = 0
   readonly reads = new Set<Read>()
   readonly #chain: readonly ReadAhead[] = [this, ...(pulling.getStore() ?? [])]
 
   pull<T>(source: AsyncIterator<T>): Promise<IteratorResult<T>> {
     return pulling.run(this.#chain, () => source.next())
+  }
+
+  taken(): void {
+    this.items++
+    this.isFinished = false
   }
 
   finished(): void {
@@ -41,9 +49,36 @@ export class ReadAhead {
   }
 }
 
-/** Wraps a loop whose `next()` acknowledges the previous message, so that this call waits for the readers above it. */
+type Counts = Pick<ReadAhead, 'items' | 'results'>
+
+/**
+ * Whether the latest message has reached each reader that should have got it. A reader that has dropped the item has
+ * finished it, so the later ones need nothing. A reader that is missing from `before` has started since.
+ */
+function isPassedOn(readers: readonly ReadAhead[], before: ReadonlyMap<ReadAhead, Counts>): boolean {
+  for (const reader of readers) {
+    const counts = before.get(reader)
+    if (reader.items === counts?.items) return false
+    if (counts === undefined || reader.results === counts.results) break
+  }
+  return true
+}
+
+function heldBackError(): MeshError {
+  const message =
+    'The source of process() asked an acknowledged subscription for another message without yielding the previous one, which could then be lost. ' +
+    "Yield an item for each message. To skip messages, use the subscription's `filter`. To collect batches, call pipeline.send() from a handler with `concurrency`."
+  return new MeshError('ERR_CONFIG', message, { details: { key: 'filter' } })
+}
+
+/**
+ * Wraps a loop whose `next()` acknowledges the previous message, so that this call waits for the readers above it.
+ * Code in between that has kept the message cannot be told from code that has dropped it, so both are refused.
+ */
 export function acknowledgingLoop<T>(loop: AsyncIterator<T>): AsyncIterator<T> {
   let hasMessage = false
+  /** The readers' counts when the current message was delivered. */
+  let before = new Map<ReadAhead, Counts>()
   const leave = (): Promise<IteratorResult<T>> => {
     hasMessage = false
     return loop.return!()
@@ -59,17 +94,23 @@ export function acknowledgingLoop<T>(loop: AsyncIterator<T>): AsyncIterator<T> {
     const forget = (): void => {
       for (const { reads } of readers) reads.delete(read)
     }
+    const fail = (error: MeshError): void => {
+      forget()
+      reject(error)
+      leave().catch(() => {})
+    }
+    const deliver = (result: IteratorResult<T>): void => {
+      before = new Map(readers.map((reader) => [reader, { items: reader.items, results: reader.results }]))
+      resolve(result)
+    }
     const read: Read = {
       startIfFinished: () => {
         if (isStarted || (acknowledges && !readers.every(({ isFinished }) => isFinished))) return
         isStarted = true
-        void new Promise<IteratorResult<T>>((started) => started(loop.next())).then(resolve, reject).then(forget)
+        if (acknowledges && !isPassedOn(readers, before)) fail(heldBackError())
+        else void new Promise<IteratorResult<T>>((started) => started(loop.next())).then(deliver, reject).then(forget)
       },
-      abandon: () => {
-        forget()
-        reject(new MeshError('ERR_ABORTED', 'The process() loop that reads this subscription has ended.'))
-        leave().catch(() => {})
-      }
+      abandon: () => fail(new MeshError('ERR_ABORTED', 'The process() loop that reads this subscription has ended.'))
     }
     for (const { reads } of readers) reads.add(read)
     read.startIfFinished()

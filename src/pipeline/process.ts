@@ -112,6 +112,7 @@ class ProcessLoop implements BatchOwner {
   #takeResult(): unknown {
     const value = this.#results[this.#nextResult]
     this.#results[this.#nextResult++] = undefined
+    if (this.#readAhead !== undefined) this.#readAhead.results++
     if (this.#nextResult >= this.#driver.highWatermark) {
       this.#results = this.#results.slice(this.#nextResult)
       this.#nextResult = 0
@@ -199,7 +200,7 @@ class ProcessLoop implements BatchOwner {
           if (readAhead !== undefined) readAhead.state = 'closed'
           return this.#stopReading()
         }
-        if (readAhead !== undefined) readAhead.isFinished = false
+        readAhead?.taken()
         if (this.#isReading) this.#enter(step.value, batch)
         else {
           this.#hasFailedItem = true

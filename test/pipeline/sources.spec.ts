@@ -89,6 +89,47 @@ describe('a subscription as the source of a pipeline', () => {
       await again.return!()
     })
 
+  async function* batches(items: AsyncIterable<unknown>): AsyncGenerator<unknown> {
+    const batch: unknown[] = []
+    for await (const item of items) if (batch.push(item) === 3) yield* batch.splice(0)
+  }
+
+  const BUFFERS: Record<string, Read> = {
+    'a generator that collects batches': (messages, last) => last.process(batches(dataOf(messages))),
+    'batches between two pipelines': (messages, last, first) => last.process(batches(first.process(dataOf(messages)))),
+    'Readable.from()': (messages, last) => last.process(Readable.from(dataOf(messages)))
+  }
+
+  for (const [how, read] of Object.entries(BUFFERS))
+    it(`is refused before ${how} can lose a message`, async () => {
+      const node = mesh.nodes[1]!
+      const agent = await node.agent('indexer')
+      const subscription = agent.subscribe('docs', { delivery: 'at-least-once' })
+      await subscription.ready
+      const first = await node.pipeline('first', { stages: [{ ...STAGE, name: 'pass' }] })
+      const last = await node.pipeline('last', { stages: [STAGE] })
+      for (const item of numbers(6)) await agent.publish('docs', item)
+      await assert.rejects(collect(read(subscription, last, first)), { code: 'ERR_CONFIG', message: /`filter`/ })
+      const again = dataOf(subscription)
+      assert.equal((await again.next()).value, 0)
+      await again.return(undefined)
+    })
+
+  it('continues past the messages that its filter, or a stage of an earlier pipeline, skips', async () => {
+    const node = mesh.nodes[1]!
+    const odd = ({ data }: Message): Promise<number> => (data % 2 ? data : Promise.reject(new Error('even')))
+    const agent = await node.agent('indexer', { handle: { odd } })
+    const subscription = agent.subscribe('docs', { delivery: 'at-least-once', filter: ({ data }) => data !== 3 })
+    await subscription.ready
+    const first = await node.pipeline('first', { stages: [{ name: 'odd', agent: 'indexer', onError: 'skip' }] })
+    const last = await node.pipeline('last', { stages: [STAGE] })
+    for (const item of numbers(8)) await agent.publish('docs', item)
+    const results = collect(last.process(first.process(dataOf(subscription))))
+    await mesh.advance(5_000)
+    await subscription.close()
+    assert.deepEqual(await results, [1, 5, 7])
+  })
+
   it('loses and repeats nothing at a stop when a handler sends several messages at a time', async () => {
     async function deploy(node: Node): Promise<void> {
       const pipeline = await node.pipeline('p', { stages: [{ ...STAGE, concurrency: 4 }] })
