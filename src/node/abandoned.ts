@@ -20,6 +20,10 @@ const KINDS = {
     'map write',
     'Stop while a reachable peer has the map open, or give the node a dataDir. Open a map with `durable: false` if it may end with this node.'
   ],
+  stateKeys: [
+    'state key',
+    'Give the node a dataDir, or register the agent with `coordinated: true`. Pass `coordinated: false` if its state may end with this node.'
+  ],
   rateLimitKeys: [
     'rate-limit key',
     'Stop while a reachable peer has created the rate limit too, or give the node a dataDir.'

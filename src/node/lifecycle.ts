@@ -199,6 +199,7 @@ export class Lifecycle {
       tasks: (platform.gateways ?? []).reduce((sum, { abandoned = 0 }) => sum + abandoned, 0),
       rumours: 0,
       mapWrites: 0,
+      stateKeys: agents.abandonedState,
       rateLimitKeys: rates.unsaved
     }
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Agent, AgentHandlers, MeshError, Receiver } from '../../src/index.ts'
-import type { Mesh } from '../../src/testing/index.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { withMesh } from './fixtures.ts'
 
 const put: Receiver = (_, ctx) => ctx.commit([{ type: 'put', key: 'total', value: 1 }])
@@ -184,4 +184,23 @@ describe('a commit to local state', () => {
     assert.equal((await running).attempts, 1)
     await stopped
   })
+})
+
+describe('the graceful stop of a node with local state', () => {
+  const put: Receiver = (_, ctx) => ctx.commit([{ type: 'put', key: 'total', value: 100 }])
+
+  for (const [options, coordinated, outcome] of [
+    [{ nodes: 2 }, undefined, { stateKeys: 1 }],
+    [{ nodes: 2 }, false, undefined],
+    [{ nodes: 2, disks: true }, undefined, undefined],
+    [{ nodes: 1 }, undefined, undefined]
+  ] as const)
+    it(`${outcome ? 'rejects' : 'resolves'} with ${JSON.stringify({ ...options, coordinated })}`, async () => {
+      await using mesh = await createMesh(options)
+      const node = mesh.nodes.at(-1)!
+      const ledger = await node.agent('ledger', { receive: put, coordinated })
+      await ledger.send('ledger', null)
+      await ledger.close()
+      assert.deepEqual(await node.stop().catch(({ details }) => details), outcome)
+    })
 })

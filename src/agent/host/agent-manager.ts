@@ -33,6 +33,7 @@ import { agentKey, type RouteSync } from '../../routing/route-sync.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
 import type { ProtectionGate } from '../../security/protection-gate.ts'
+import type { Store } from '../../storage/types.ts'
 import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import { Agent } from '../agent.ts'
@@ -72,7 +73,7 @@ export interface AgentManagerComponents extends MailboxComponents {
   offers: SlotOffers
   /** The state backend of agents that are not coordinated. */
   state: () => StateBackend
-  store: () => { readonly durable: boolean }
+  store: () => Pick<Store, 'durable' | 'keys'>
   consensus: Pick<ConsensusGroups, 'coordinator' | 'withGroup' | 'groupFor'>
   limits: Limits
   /** `protect` applies to this node's agents, and `protectProxy` to external clients. */
@@ -302,6 +303,11 @@ export class AgentManager {
   #withdrawOffer(local: Hosted): number {
     local.offer = undefined
     return this.#components.placedHosts.announce(candidateKey(local.name), undefined)
+  }
+
+  /** See `LocalStateMonitor.abandoned`. */
+  get abandonedState(): number {
+    return this.#components.localState.abandoned
   }
 
   /**

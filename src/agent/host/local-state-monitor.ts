@@ -1,13 +1,17 @@
 /** Guards the agents whose state is local to this node although another node hosts them too. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import type { Membership } from '../../membership/types.ts'
 import type { AbsentHosts } from '../../routing/absent-hosts.ts'
 import type { Router } from '../../routing/core/router.ts'
 import { ANY_INSTANCE } from '../../routing/core/target-group.ts'
-import type { AgentStateStore } from '../state/state.ts'
+import type { Store } from '../../storage/types.ts'
+import { type AgentStateStore, STATE_PREFIX } from '../state/state.ts'
 
 export interface LocalStateMonitorComponents {
   readonly self: string
+  readonly store: () => Pick<Store, 'durable' | 'keys'>
+  readonly membership: Pick<Membership, 'members'>
   readonly router: Pick<Router, 'group'>
   readonly absent: Pick<AbsentHosts, 'isEmpty' | 'lost'>
 }
@@ -20,6 +24,8 @@ export class LocalStateMonitor {
   readonly #components: LocalStateMonitorComponents
   /** The open agents that are neither coordinated nor placed. */
   readonly #agents = new Map<string, { instances: number; usesState: boolean }>()
+  /** The key prefixes of the agents, open or closed, that may have state and have not asked for a copy on each node. */
+  readonly #onlyCopies = new Set<string>()
   /** A draining node is no host, so its last handlers may commit beside its successor. */
   isDraining = false
 
@@ -37,6 +43,7 @@ export class LocalStateMonitor {
     const used = (): void => {
       state.onUse = undefined
       agent.usesState = true
+      if (!isPerNode) this.#onlyCopies.add(state.prefix)
     }
     state.onUse = used
     if (!isPerNode) state.splitError = () => this.#splitError(name)
@@ -48,12 +55,24 @@ export class LocalStateMonitor {
     }
     return () => {
       state.splitError = undefined
-      if (--agent.instances === 0) this.#agents.delete(name)
+      if (--agent.instances > 0) return
+      this.#agents.delete(name)
+      if (stateBackend.version(state.prefix) === 0) this.#onlyCopies.delete(state.prefix)
     }
   }
 
   usesState(name: string): boolean {
     return this.#agents.get(name)?.usesState === true
+  }
+
+  /** The number of keys that a stop would take from a mesh that goes on. */
+  get abandoned(): number {
+    const { store, membership } = this.#components
+    if (this.#onlyCopies.size === 0 || store().durable || Iterator.from(membership.members()).next().done) return 0
+    const prefixOf = (key: string): string => key.slice(0, key.indexOf('/', STATE_PREFIX.length) + 1)
+    return store()
+      .keys(STATE_PREFIX)
+      .filter((key) => this.#onlyCopies.has(prefixOf(key)) && key !== prefixOf(key)).length
   }
 
   #splitError(agent: string): MeshError | undefined {

@@ -11,6 +11,8 @@ import type { LocalStateBackend, ReplicatedStateBackend, StateBackend } from './
 /** The same limit as for message ids. */
 const MAX_KEY_BYTES = 1_024
 
+export const STATE_PREFIX = 'state/'
+
 /**
  * The state shared by an agent's instances. Values are encoded as MessagePack under `state/<agent>/<key>`. The name is
  * escaped so that no agent's prefix is a prefix of another's.
@@ -26,7 +28,7 @@ export class AgentStateStore implements AgentState {
 
   constructor(agent: string, stateBackend: StateBackend) {
     this.stateBackend = stateBackend
-    this.prefix = `state/${encodeURIComponent(agent)}/`
+    this.prefix = `${STATE_PREFIX}${encodeURIComponent(agent)}/`
   }
 
   /** Waits until the value is on disk, so the caller never acts on a value that a crash could undo. */
@@ -139,5 +141,5 @@ function decoded(bytes: Uint8Array): Payload {
  * access rules decode it to the same agent, and `entries()` does not match it.
  */
 export function reservedPrefixOf(agent: string): string {
-  return `state/${Buffer.from(agent).toString('hex').replace(/../g, '%$&')}/`
+  return `${STATE_PREFIX}${Buffer.from(agent).toString('hex').replace(/../g, '%$&')}/`
 }
