@@ -94,7 +94,7 @@ export class DeliveryService {
       numbers: this.#numbers,
       outboxStore: this.#outboxStore,
       deadLetter: this.letters.addMessage.bind(this.letters),
-      rememberId: (send) => this.#idempotent.remember(send)
+      rememberId: (send, outcome) => this.#idempotent.remember(send, outcome)
     })
     this.scheduler = new Scheduler({
       ...tracking,

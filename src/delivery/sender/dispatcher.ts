@@ -95,7 +95,8 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
     const removals = this.runner.open.find(source, id).map((send) => {
       this.rejected(send, cancelled(id))
       this.runner.cancel(send)
-      return this.#storage.remove(send)
+      const { sent, transmitted, coordinated } = send.numbering
+      return this.#storage.remove(send, sent || (transmitted && coordinated !== ''))
     })
     await Promise.all(removals)
     return removals.length > 0
@@ -316,7 +317,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
     this.#leave(send)
     if (this.runner.stopped) send.result.reject(error)
     else if (code === undefined && !send.template.durable && !send.resent) {
-      void this.#storage.remove(send)
+      void this.#storage.remove(send, send.numbering.inDoubt)
       send.result.reject(error)
     } else {
       // Hold the id until the dead letter exists, so that a repeated send joins this outcome.

@@ -12,6 +12,7 @@ import type { DeadLetters } from './dead-letters/dead-letters.ts'
 import { idOwnerOf } from './ids/budget-owner.ts'
 import { type ContentDigests, contentDigestsOf, isSameContent } from './ids/digest.ts'
 import type { SentIds } from './ids/sent-ids.ts'
+import { UNKNOWN_OUTCOME } from './ids/sent-record.ts'
 import type { TrackedSend } from './sends/tracked-send.ts'
 
 export interface IdempotentSendsComponents {
@@ -26,7 +27,8 @@ export interface IdempotentSendsComponents {
 
 /**
  * The same id, sender and target identify the same message. A repeat joins the original if that is in flight, resolves
- * as a duplicate if it was delivered, and replays it if it is a dead letter.
+ * as a duplicate if it was delivered, and replays it if it is a dead letter. A repeat of an exactly-once message that has
+ * ended in any other way is refused if the original may have committed.
  */
 export class IdempotentSends {
   readonly #components: IdempotentSendsComponents
@@ -37,11 +39,12 @@ export class IdempotentSends {
     this.#components = components
   }
 
-  /** Throws `ERR_LIMIT` if the id with this digest is new and cannot be remembered. Call before a message is accepted. */
+  /** Throws `ERR_LIMIT` or `ERR_QUEUE_FULL` if the id with this digest is new and cannot be remembered. Call before a message is accepted. */
   checkRoom(id: string, attributes: AttributeSet): void {
     const { ids, letterStore } = this.#components
     if (this.#inFlight.has(id) || letterStore.named(id) !== undefined || letterStore.taken(id) !== undefined) return
     ids.checkRoom(id, idOwnerOf(attributes))
+    if (attributes.guarantee?.mode === 'exactly-once') letterStore.checkRoom(attributes.routing!.target!, attributes)
   }
 
   /** See `SentIds.reserve`. */
@@ -128,12 +131,12 @@ export class IdempotentSends {
     this.reserve(template.attributes, -1)
   }
 
-  /** Returns the writes that remember a delivered message with an identity. */
-  remember({ identity, attempts, attempt, template }: TrackedSend): Change[] {
+  /** Returns the writes that remember the id of a message that was delivered, or has ended with an unknown outcome. */
+  remember({ identity, attempts, attempt, template }: TrackedSend, outcome: 'delivered' | 'unknown'): Change[] {
     const at = Math.floor(this.#components.clock.now())
-    const { id: name, content } = identity!
+    const content = outcome === 'delivered' ? identity!.content : UNKNOWN_OUTCOME
     const owner = idOwnerOf(template.attributes)
-    return this.#components.ids.add({ name, content, at, attempts, peer: attempt!.peer, owner })
+    return this.#components.ids.add({ name: identity!.id, content, at, attempts, peer: attempt?.peer ?? '', owner })
   }
 }
 
@@ -141,7 +144,8 @@ function assertSame(send: TrackedSend, content: ContentDigests): void {
   if (isSameContent(send.identity!.content, content)) return
   const agent = send.template.name
   const { id } = send.draft!
-  throw new MeshError('ERR_ID_REUSED', `The id "${id}" was already used for a different message to agent "${agent}".`, {
-    details: { id, agent }
-  })
+  const message = isSameContent(content, UNKNOWN_OUTCOME)
+    ? `The exactly-once message "${id}" to agent "${agent}" was withdrawn after it had been sent, and may have committed. Check the agent's state, and use a new id if it has not.`
+    : `The id "${id}" was already used for a different message to agent "${agent}".`
+  throw new MeshError('ERR_ID_REUSED', message, { details: { id, agent } })
 }

@@ -24,8 +24,8 @@ export interface LocalOutboxComponents extends SendingComponents {
   numbers: ProducerSequences
   outboxStore: OutboxStore
   deadLetter: DeadLetterSink
-  /** Returns the writes that remember a delivered message with a caller-supplied id. */
-  rememberId: (send: TrackedSend) => Change[]
+  /** Returns the writes that remember a message with a caller-supplied id. */
+  rememberId: (send: TrackedSend, outcome: 'delivered' | 'unknown') => Change[]
 }
 
 export interface OutboxListener {
@@ -156,22 +156,27 @@ export class LocalOutbox implements WriteAheadOwner {
     send.copy.deferred = false
     numbers.verify(send.numbering)
     numbers.release(send.numbering)
-    const idChanges = send.identity === undefined ? undefined : rememberId(send)
+    const idChanges = send.identity === undefined ? undefined : rememberId(send, 'delivered')
     // Without an outbox record, a lost id would not be restored by a resend, so write it now.
     if (hasRecord) this.#removals.add(send.copy, idChanges)
     else if (idChanges !== undefined && idChanges.length > 0) void handled(store().write(idChanges))
   }
 
   /** Deletes a message that was cancelled or never accepted. Rejects with `ERR_STORAGE`. */
-  async remove({ copy, numbering }: TrackedSend): Promise<void> {
-    const { numbers, store, outboxStore } = this.#components
+  async remove(send: TrackedSend, mayHaveRun: boolean): Promise<void> {
+    const { numbers, store, outboxStore, rememberId } = this.#components
+    const { copy, numbering, identity, template } = send
+    // A repeat would have a new number, so its receiver could not recognise it.
+    const keepsId = mayHaveRun && identity !== undefined && template.delivery === 'exactly-once'
+    const idChanges = keepsId ? rememberId(send, 'unknown') : []
     numbers.release(numbering)
-    if (copy.key === '') return
+    const changes = copy.key === '' ? idChanges : [...outboxStore.removal(copy.key, copy.body), ...idChanges]
+    if (changes.length === 0) return
     try {
-      await store().write(outboxStore.removal(copy.key, copy.body))
+      await store().write(changes)
     } catch (error) {
       // The send has ended, so the next start must not find its record.
-      this.#removals.add(copy, undefined)
+      if (copy.key !== '') this.#removals.add(copy, idChanges)
       throw error
     }
   }

@@ -18,6 +18,50 @@ describe('the id of an exactly-once message', () => {
     assert.deepEqual([await remote.state.get('orders'), await local.state.get('orders')], [undefined, 1])
   })
 
+  for (const coordinated of [undefined, true])
+    it(`is refused after a cancellation that the commit may have overtaken, with coordinated: ${coordinated}`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true, controlPlane: { voters: [0] } })
+      const receive: Receiver = (message, ctx) => {
+        mesh.partition([0], [1])
+        return count(message, ctx)
+      }
+      const ledger = await mesh.nodes[0]!.agent('ledger', { receive, coordinated })
+      const shop = await mesh.nodes[1]!.agent('shop')
+      const sent = assert.rejects(shop.send('ledger', 1, ORDER), { code: 'ERR_ABORTED' })
+      await mesh.advance(4_000)
+      assert.equal(await shop.cancel(ORDER.id), true)
+      await sent
+      mesh.heal()
+      const refused = { code: 'ERR_ID_REUSED', message: /may have committed/ }
+      await assert.rejects(shop.send('ledger', 1, ORDER), refused)
+      await mesh.nodes[1]!.stop()
+      await assert.rejects((await (await mesh.restart(1)).agent('shop')).send('ledger', 1, ORDER), refused)
+      assert.equal(await ledger.state.get('orders'), 1)
+    })
+
+  it('is free again after a cancellation before any worker had the message', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const shop = await mesh.nodes[1]!.agent('shop')
+    for (const options of [{ delay: 60_000 }, { durable: true }]) {
+      await shop.send('ledger', 1, { ...ORDER, ...options })
+      assert.equal(await shop.cancel(ORDER.id), true)
+    }
+    const ledger = await mesh.nodes[0]!.agent('ledger', { receive: count })
+    await shop.send('ledger', 1, ORDER)
+    assert.equal(await ledger.state.get('orders'), 1)
+  })
+
+  it('keeps its dead letter at the limit, and new ids are refused instead', async () => {
+    await using mesh = await createMesh({ nodes: [{}, { limits: { deadLetters: 2 } }], disks: true })
+    await mesh.nodes[0]!.agent('ledger', { receive: () => Promise.reject(new Error('broken')) })
+    const shop = await mesh.nodes[1]!.agent('shop')
+    const codes = []
+    for (const id of ['a', 'b', 'c'])
+      codes.push(await shop.send('ledger', 1, { ...ORDER, id, maxRetries: 0 }).catch(({ code }) => code))
+    const letters = await Array.fromAsync(mesh.nodes[1]!.deadLetters.list(), ({ id }) => id)
+    assert.deepEqual([codes.at(-1), letters], ['ERR_QUEUE_FULL', ['a', 'b']])
+  })
+
   it('commits once if its sender crashes before the acknowledgement', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })
     let runs = 0

@@ -35,6 +35,12 @@ export interface SentRecord {
   owner: string
 }
 
+/** The content of a withdrawn message that may have committed. No repeat matches it. */
+export const UNKNOWN_OUTCOME: ContentDigests = {
+  encoded: '\0'.repeat(DIGEST_BYTES),
+  canonical: '\0'.repeat(DIGEST_BYTES)
+}
+
 /** The owner of the records that 0.1.0 stored without one. */
 const NO_OWNER = '-'
 
