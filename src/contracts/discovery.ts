@@ -13,6 +13,7 @@ import { Interner } from '../base/interner.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { Clock, Host, Timer } from '../base/ports.ts'
 import { stoppedError } from '../base/stopped-error.ts'
+import { MAX_LOCATIONS } from '../directory/types.ts'
 import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Links } from '../links/types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options/options.ts'
@@ -127,8 +128,7 @@ export class Discovery {
     const query = toQuery(source, given)
     const acceptsLastKnown = LAST_KNOWN in given
     const search: Search = { query, details: new Set(given.details), acceptsLastKnown, missing: new Map() }
-    const collect = (): Promise<AgentDescription[]> =>
-      acceptsLastKnown ? this.#collect(search) : this.#collectAll(search, options)
+    const collect = (): Promise<AgentDescription[]> => this.#collectAll(search, options)
     const joined = this.#whenJoined(query, options)
     return withDeadline(joined?.then(collect) ?? collect(), clock, options, () => this.#incomplete(search))
   }
@@ -147,10 +147,10 @@ export class Discovery {
     do {
       if (this.#stopped) throw stoppedError()
       missing.clear()
-      for (const peer of this.#absentHosts(query)) missing.set(peer, undefined)
+      for (const peer of this.#absentHosts(search)) missing.set(peer, undefined)
       if (missing.size === 0) {
         const agents = await this.#collect(search)
-        const absent = this.#absentHosts(query)
+        const absent = this.#absentHosts(search)
         for (const peer of missing.keys())
           if (!absent.includes(peer) && !this.#announcesMatch(peer, query)) missing.delete(peer)
         if (missing.size === 0) return agents
@@ -158,14 +158,15 @@ export class Discovery {
       }
       await sleep(clock, RETRY_MS)
       // The hosts may have been given up because this node is cut off.
-      if (this.#absentHosts(query).length === 0) await this.#whenJoined(query, options)
+      if (this.#absentHosts(search).length === 0) await this.#whenJoined(query, options)
     } while (clock.monotonic() < until && !options.signal?.aborted)
     throw this.#incomplete(search)
   }
 
   /** As in a call to all instances, the lost instance of a placed agent does not count once it has been replaced. */
-  #absentHosts(query: Query): string[] {
+  #absentHosts({ query, acceptsLastKnown }: Search): string[] {
     const { absentHosts, placedHosts, router } = this.#components
+    if (acceptsLastKnown) return []
     return absentHosts.seekAll(
       (lost) => mayMatch(lost, query) && !(placedHosts.has(lost.name) && router.has(lost.name))
     )
@@ -252,7 +253,7 @@ export class Discovery {
   /** The operations in the contracts that other nodes have for an agent, for a node that hosts it too. */
   async declaredElsewhere(name: string): Promise<DeclaredOperation[]> {
     const { host, authority } = this.#components
-    const outside = this.crowded ? await this.#providers(name) : []
+    const outside = this.crowded ? (await this.#providers(name)).peers : []
     const peers = new Set([...this.instancesWithContract(name).map(({ peer }) => peer), ...outside])
     const hosts = [...peers].filter((peer) => peer !== host.peer && authority.mayHost(name, peer)).sort()
     const query = { names: [name], hosting: true }
@@ -295,15 +296,17 @@ export class Discovery {
   async #collect(search: Search): Promise<AgentDescription[]> {
     const { query, details, acceptsLastKnown, missing } = search
     const { host, membership } = this.#components
-    const outside = membership.crowded ? await Promise.all(lookupKeys(query).map((key) => this.#providers(key))) : []
+    const outside = membership.crowded
+      ? await Promise.all(lookupKeys(query).map((key) => this.#allProviders(key, query)))
+      : []
     const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
     const answers = await this.#answersOf(peers, async (peer) => {
       missing.set(peer, undefined)
-      const answer = this.#answerOf(peer, query, !acceptsLastKnown)
-      const agents = await answer.agents
+      const answer = this.#answerOf(peer, query, acceptsLastKnown ? 'without-last' : 'always')
+      const agents = (await answer.agents) ?? (acceptsLastKnown ? answer.last?.agents : undefined)
       if (agents === undefined) missing.set(peer, answer.failure)
       else missing.delete(peer)
-      return agents ?? (acceptsLastKnown ? answer.last?.agents : undefined) ?? []
+      return agents ?? []
     })
     if (this.#stopped) throw stoppedError()
     const agents = merge([...this.catalog.answer(query, host.peer), ...answers.flat()])
@@ -387,24 +390,35 @@ export class Discovery {
     return typeof value === 'string' ? value : undefined
   }
 
-  /** The providers of a directory key that are outside the view. */
-  async #providers(key: string): Promise<string[]> {
+  /** The providers of a directory key that are outside the view. `isCut` is true if there may be more. */
+  async #providers(key: string): Promise<{ peers: string[]; isCut: boolean }> {
     const { host, membership } = this.#components
     const peers: string[] = []
+    let found = 0
     await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
+      found++
       if (membership.member(peer) !== undefined) return
       host.learn(peer, addresses)
       peers.push(peer)
     })
-    return peers
+    return { peers, isCut: found >= MAX_LOCATIONS }
   }
 
-  /** A failure is cached too, unless the caller `retries`. */
-  #answerOf(peer: string, query: Query, retries = false): CachedAnswer {
+  /** Some hosts of a named agent are enough to describe it. Any other key may have further agents, so it throws `ERR_LIMIT`. */
+  async #allProviders(key: string, { names }: Query): Promise<string[]> {
+    const { peers, isCut } = await this.#providers(key)
+    if (!isCut || names?.includes(key)) return peers
+    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. Ask for exact names, or raise limits.members.`
+    throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.members' } })
+  }
+
+  /** A failure is cached too. `retry` says when the caller cannot use that. */
+  #answerOf(peer: string, query: Query, retry?: 'always' | 'without-last'): CachedAnswer {
     const { clock, emit } = this.#components
     const key = peer + JSON.stringify(query)
     const digest = this.#digestOf(peer)
     const known = this.#cache.get(key)
+    const retries = retry === 'always' || (retry === 'without-last' && known?.last === undefined)
     const isRetried = known?.failure !== undefined && ((retries && digest !== undefined) || !this.#unanswered.has(peer))
     if (known !== undefined && known.digest === digest && known.expires > clock.monotonic() && !isRetried) return known
     const agents = this.#links

@@ -5,12 +5,10 @@ import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, Host, WaitOptions } from '../base/ports.ts'
 import { ExpiringCache } from './cache.ts'
-import type { DirectoryInit, Location, ProviderTable } from './types.ts'
+import { type DirectoryInit, type Location, MAX_LOCATIONS, type ProviderTable } from './types.ts'
 
 /** Concurrent host-record fetches per lookup, so that one slow record does not delay the others. */
 const MAX_CONCURRENT_FETCHES = 4
-/** Maximum hosts per name. Equals Kademlia's k, the limit of one response. */
-const MAX_LOCATIONS = 20
 const CACHE_ENTRIES = 4_096
 /** How long found hosts are cached, and how long an empty result is. The latter limits lookups for a wrong name. */
 const POSITIVE_TTL_MS = 30_000

@@ -48,3 +48,6 @@ export interface DirectoryInit {
   /** Overrides the pace of announcements. */
   schedule?: Partial<ScheduleOptions>
 }
+
+/** Maximum hosts per name. Equals Kademlia's k, the limit of one response. */
+export const MAX_LOCATIONS = 20

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { z } from 'zod'
+import { lastKnown } from '../../src/contracts/last-known.ts'
 import { type AgentDescription, createNode, defineAgent } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { until } from '../kit/until.ts'
@@ -62,6 +63,27 @@ describe('discovery', () => {
     mesh.heal()
     await mesh.advance(30_000)
     assert.equal((await node.discover({ tag: 'demo' })).length, 1)
+  })
+
+  it("makes a gateway's list wait for a member that has never answered", async () => {
+    await using mesh = await createMesh({ nodes: 2, seed: 2 })
+    await mesh.nodes[0]!.agent(greeter, { handle })
+    await mesh.advance(1_000)
+    mesh.pause(0)
+    await assert.rejects(mesh.nodes[1]!.discover(lastKnown({}), { timeout: 1_000 }), { code: 'ERR_TIMEOUT' })
+    const listing = mesh.nodes[1]!.discover(lastKnown({}))
+    await mesh.advance(1_000)
+    mesh.resume(0)
+    assert.deepEqual(summary(await listing), ['greeter x1 greet,reset'])
+  })
+
+  it('refuses a query that a lookup outside a partial view cannot complete [slow]', async () => {
+    const limits = { members: 8, fullMesh: 4 }
+    await using mesh = await createMesh({ nodes: Array.from({ length: 24 }, () => ({ limits })), ready: false })
+    await mesh.advance(10_000)
+    for (const node of mesh.nodes.slice(1)) await node.agent(greeter, { handle })
+    await assert.rejects(mesh.nodes[0]!.discover({ tag: 'demo' }), { code: 'ERR_LIMIT', message: /exact names/ })
+    assert.equal((await mesh.nodes[0]!.discover({ name: 'greeter' })).length, 1)
   })
 
   it("shows only what the host's current rules allow the caller", async () => {
