@@ -88,6 +88,8 @@ export const RESERVATION = f.list(
     node: f.count,
     mark: f.count,
     share: f.number(1e-6, 1),
+    /** The shares of the participants that were left when it failed. */
+    left: f.number(1e-6, 1),
     /** When the share is free again, in ms since the Unix epoch. */
     until: f.count
   }),
@@ -106,6 +108,8 @@ export const ENTRY = f.map({
   reserved: f.optional(RESERVATION),
   /** True once the node has the limit's buckets, from its disk or from the mesh, or has founded the limit. */
   informed: f.optional(f.flag),
+  /** True until the node has settled for the first time. Other participants may not know of it yet. */
+  joining: f.optional(f.flag),
   /** True if the node stores the buckets. */
   durable: f.optional(f.flag),
   /** True once the node has begun a graceful stop. */

@@ -94,7 +94,7 @@ export class RateLimiter {
     // The creation time distinguishes this run from earlier ones without stored state.
     const life = Math.floor(clock.now())
     const declared = { capacity, refillRate, burst }
-    this.#entry = { ...declared, life, since: life, durable: components.stored.isDurable || undefined }
+    this.#entry = { ...declared, life, since: life, joining: true, durable: components.stored.isDurable || undefined }
     const options = { self: membership.self.peer, life, id, definition: declared, ...BOUNDS }
     this.#machine = new LeaseBucket({ ...options, wallTime: () => clock.now() }, clock.monotonic())
     this.#wakeup = new Wakeup(
@@ -207,6 +207,7 @@ export class RateLimiter {
     if (holder === undefined) {
       this.#hasSettled = true
       this.handle({ kind: 'settle' })
+      if (this.#entry.joining) this.#announce({ joining: undefined })
       return
     }
     if (tickets.push(this.#ticket) > HOLDER_WAIT_MS / HOLDER_POLL_MS) this.#failUpTo(tickets.shift()!, holder)

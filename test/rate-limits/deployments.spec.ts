@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Node, RateLimitOptions } from '../../src/index.ts'
 import { assemble } from '../../src/node/assemble.ts'
+import { createMesh } from '../../src/testing/index.ts'
 import { resolveSimulatedConfig } from '../../src/testing/node-config.ts'
 import { World } from '../../src/testing/world.ts'
 
@@ -449,4 +450,27 @@ describe('a daily quota on a bad network', () => {
       assert.equal(granted, 30)
     })
   }
+})
+
+describe('new nodes on the smaller side of a partition', () => {
+  for (const [when, delay] of [
+    ['before it is noticed', 500],
+    ['later', 20_000]
+  ] as const)
+    it(`do not raise its share if they join ${when}`, async () => {
+      await using mesh = await createMesh({ nodes: 6 })
+      const create = (i: number): Promise<void> => mesh.nodes[i]!.rateLimits.create(ID, DAILY).ready
+      const take = async (i: number): Promise<number> => {
+        let count = 0
+        while ((await mesh.nodes[i]!.rateLimits.acquire(ID)).granted) count++
+        return count
+      }
+      for (const i of [0, 1, 2]) await create(i)
+      await mesh.advance(2_000)
+      mesh.partition([0, 3, 4, 5], [1, 2])
+      await mesh.advance(delay)
+      await Promise.all([3, 4, 5].map(create))
+      await mesh.advance(20_000)
+      assert.deepEqual([await take(3), await take(1)], [10, 20])
+    })
 })

@@ -30,6 +30,7 @@ export interface Participation {
   quota?: Quota | undefined
   reserved?: Reservation | undefined
   informed?: boolean | undefined
+  joining?: boolean | undefined
   durable?: boolean | undefined
   stopping?: boolean | undefined
 }

@@ -1,15 +1,14 @@
 /** Tracks the participants of a distributed rate limit, and derives its owner, its quota and the size of each share. */
 
-import { MAX_DEPARTED, MAX_RESERVED, MAX_WITHHELD, MAX_WITHHELD_MS } from '../../../protocols/rate-limits/constants.ts'
+import { MAX_DEPARTED, MAX_WITHHELD_MS } from '../../../protocols/rate-limits/constants.ts'
 import type { Quota, Reservation } from '../../../protocols/rate-limits/messages.ts'
 import { hashText, memberHash } from '../../base/core/hash.ts'
 import type { LeaseBucketOptions, Participation } from './lease-types.ts'
 import { fillTimeOf, lowerQuota } from './quotas.ts'
+import { Reservations, usableShare, type Withheld } from './reservations.ts'
 
 /** A node notices within this time that a peer has failed, or that it has lost the mesh and must stop granting. */
 export const NOTICE_MS = 60_000
-
-type Withheld = Reservation[number]
 
 interface Sharer extends Participation {
   quota: Quota
@@ -25,12 +24,10 @@ interface LostSharer extends Sharer {
   /** The sequence number of its departure. */
   departure: number
   /** The share that it may still be using behind a partition. */
-  share: number
+  withheld: Withheld
   /** When it was declared dead, and when it stops counting, in monotonic ms. */
   lostAt: number
   forgetAt: number
-  /** When the nodes that inherit its share free it, in ms since the Unix epoch. */
-  until: number
   /** Whether this node's own absence may be the only reason for the loss. */
   isMissed: boolean
 }
@@ -42,9 +39,6 @@ interface LostSharer extends Sharer {
  * Invariant: `count` is at least the size of every group of counted nodes that this node saw alive at the same time.
  * The shares of such a group therefore sum to at most 1, however it is partitioned. A node that replaces a failed one
  * does not raise `count`, so repeated crashes do not shrink a survivor's share.
- *
- * The shares of failed nodes are announced as a reservation, which later participants inherit and announce in turn. They
- * leave it unused, so a deployment does not free it.
  *
  * A node that was itself away cannot tell a failure from a graceful stop, and lacks the grants of the nodes that have left.
  * It forgets the participants that it has missed once it meets a new one. The mesh has then gone on without this node, and
@@ -61,12 +55,12 @@ export class LimitParticipants {
   #sequence = 0
   /** Set from the loss of the mesh until this node settles again. */
   #isAway = false
+  #hasSettled = false
   /** Whether this node has met a new participant since its latest absence, and whether any of them had the buckets. */
   #met: 'informed' | 'uninformed' | undefined
   #forgetAt = Number.POSITIVE_INFINITY
   #count = 1
-  /** The failed participants that this node knows from other nodes or from its disk, by `node`. */
-  readonly #inherited = new Map<number, Withheld>()
+  readonly #inherited: Reservations
   #reservation: Reservation = []
   /** How many participants were alive when this node crashed. The others may have granted tokens since. */
   #beforeCrash: { count: number; forgetAt: number } | undefined
@@ -80,6 +74,7 @@ export class LimitParticipants {
     this.#options = options
     this.#quota = definition
     this.#owner = self
+    this.#inherited = new Reservations(options.wallTime)
     this.up(self, { life, since: life })
   }
 
@@ -164,12 +159,21 @@ export class LimitParticipants {
     const isMissed = this.#isAway
     if (left && !isMissed) this.#addDeparted(sharer.mark)
     else if (!this.#departed.has(sharer.mark)) {
-      const keep = this.#keep
-      const until = Math.floor(this.#options.wallTime() + Math.min(keep, MAX_WITHHELD_MS))
-      const times = { lostAt: now, forgetAt: now + keep, until }
-      this.#lost.set(peer, { ...sharer, ...times, isMissed, departure: this.#sequence++, share: 1 / this.#count })
+      const times = { lostAt: now, forgetAt: now + this.#keep, departure: this.#sequence++ }
+      this.#lost.set(peer, { ...sharer, ...times, isMissed, withheld: this.#shareOf(sharer) })
     }
     this.#derive()
+  }
+
+  /** A node that has joined between a partition and its detection is unknown to the failed one, and has not reduced its share. */
+  #shareOf(failed: Sharer): Withheld {
+    const { self, wallTime } = this.#options
+    const known = [...this.#live].flatMap(([peer, one]) =>
+      (peer === self ? this.#hasSettled : !one.joining) ? one : []
+    )
+    const share = 1 / Math.max(2, peakOf([...known, failed], [...this.#lost.values()]))
+    const until = Math.floor(wallTime() + Math.min(this.#keep, MAX_WITHHELD_MS))
+    return { node: failed.node, mark: failed.mark, share, left: Math.max(1, known.length) * share, until }
   }
 
   /** This node has lost the mesh, or has woken from a sleep. A node that is cut off loses its peers just before it notices. */
@@ -182,6 +186,7 @@ export class LimitParticipants {
   /** This node has settled, so it knows all live participants. */
   back(): void {
     this.#isAway = false
+    this.#hasSettled = true
     this.#derive()
   }
 
@@ -209,7 +214,7 @@ export class LimitParticipants {
 
   /** Adopts the reservation of an earlier process. */
   restore(reservation: Reservation): void {
-    for (const withheld of reservation) this.#inherited.set(withheld.node, withheld)
+    this.#inherited.inherit(reservation)
     this.#derive()
   }
 
@@ -246,33 +251,17 @@ export class LimitParticipants {
     const { count = 1, forgetAt = 0 } = this.#beforeCrash ?? {}
     const isRecovering = count > live.length && forgetAt > this.#now && this.#owner === this.#options.self
     if (!isRecovering) this.#beforeCrash = undefined
-    const withheld = isRecovering ? [...lost, { forgetAt }] : lost
-    this.#forgetAt = Math.min(this.#now + this.#inherit(live), ...withheld.map(({ forgetAt }) => forgetAt))
+    const present = new Set(live.map(({ node }) => node))
+    const announced = live.flatMap(({ reserved = [] }) => reserved)
+    this.#inherited.inherit(announced, ({ node, mark }) => present.has(node) || this.#departed.has(mark))
+    const counted = isRecovering ? [...lost, { forgetAt }] : lost
+    this.#forgetAt = Math.min(this.#now + this.#inherited.timeLeft, ...counted.map(({ forgetAt }) => forgetAt))
     this.#count = peakOf(live, lost)
-    this.#parts = Math.max(this.#count, this.expected / usableShare(this.expected, this.#withheld(lost)))
-    const reservation = this.#withheld(lost.filter(({ isMissed }) => !isMissed))
+    const usable = usableShare(this.#inherited.with(lost.map(({ withheld }) => withheld)))
+    this.#parts = Math.max(this.#count, this.expected / usable)
+    const reservation = this.#inherited.with(lost.flatMap(({ withheld, isMissed }) => (isMissed ? [] : withheld)))
     if (JSON.stringify(reservation) !== JSON.stringify(this.#reservation)) this.#reservation = reservation
     this.#quota = [...live, ...lost].map(({ quota }) => quota).reduce(lowerQuota)
-  }
-
-  /** Adopts the announced shares, and drops those that are free. Returns the ms until the next one is free. */
-  #inherit(live: readonly Sharer[]): number {
-    const now = this.#options.wallTime()
-    const present = new Set(live.map(({ node }) => node))
-    // The margin allows for skew, and keeps a wrong clock from making a reservation permanent.
-    const holds = ({ node, mark, until }: Withheld): boolean =>
-      !present.has(node) && !this.#departed.has(mark) && until > now && until <= now + 2 * MAX_WITHHELD_MS
-    const known = [...this.#inherited.values(), ...live.flatMap(({ reserved = [] }) => reserved)].filter(holds)
-    this.#inherited.clear()
-    for (const withheld of known) if (!this.#inherited.has(withheld.node)) this.#inherited.set(withheld.node, withheld)
-    return Math.min(...this.#inherited.values().map(({ until }) => until - now))
-  }
-
-  /** The shares of these nodes and the inherited ones. If there are too many, those that are withheld longest. */
-  #withheld(lost: readonly LostSharer[]): Reservation {
-    const all = new Map(this.#inherited)
-    for (const { node, mark, share, until } of lost) all.set(node, { node, mark, share, until })
-    return [...all.values()].sort((a, b) => a.until - b.until).slice(-MAX_WITHHELD)
   }
 
   #elect(): void {
@@ -284,16 +273,6 @@ export class LimitParticipants {
       }
     }
   }
-}
-
-/**
- * The fraction of the limit that the live nodes may use. Repeated failures could reserve everything, so they keep
- * `1 - MAX_RESERVED`, unless that would give them larger shares than the failed nodes had.
- */
-function usableShare(live: number, reservation: Reservation): number {
-  const shares = reservation.map(({ share }) => share)
-  const floor = Math.min(1 - MAX_RESERVED, live * Math.min(...shares))
-  return Math.max(floor, 1 - shares.reduce((sum, share) => sum + share, 0))
 }
 
 /** Replays arrivals and departures to find the most nodes that were present at once. */

@@ -121,12 +121,12 @@ describe('protocols/rate-limits', () => {
   it('ignores an invalid entry', () => {
     const entry = { capacity: 10, refillRate: 0.5, burst: 0, life: 7, since: 8 }
     assert.deepEqual(readRateEntry(entry), entry)
-    const current = { ...entry, reserved: [{ node: 1, mark: 2, share: 0.25, until: 7 }] }
+    const current = { ...entry, reserved: [{ node: 1, mark: 2, share: 0.25, left: 0.5, until: 7 }] }
     assert.deepEqual(readRateEntry({ ...current, future: 1 }), current)
     const nonsense = [
       { capacity: 0 },
       { reserved: 1 },
-      { reserved: [{ node: 1, mark: 2, share: Number.NaN, until: 7 }] },
+      { reserved: [{ node: 1, mark: 2, share: Number.NaN, left: 0.5, until: 7 }] },
       { capacity: -1 },
       { refillRate: 0 },
       { refillRate: Number.POSITIVE_INFINITY },

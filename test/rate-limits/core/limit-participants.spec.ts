@@ -95,7 +95,11 @@ describe('an inherited reservation', () => {
 
   it('is ignored if a wrong clock would make it permanent', () => {
     const { sharers, reserved } = successor()
-    sharers.up('d', { life: 1, since: 3, reserved: [{ node: 1, mark: 1, share: 1, until: 365 * 86_400_000 }] })
+    sharers.up('d', {
+      life: 1,
+      since: 3,
+      reserved: [{ node: 1, mark: 1, share: 1, left: 0.5, until: 365 * 86_400_000 }]
+    })
     assert.deepEqual(sharers.reservation, reserved)
   })
 })
