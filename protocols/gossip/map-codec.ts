@@ -70,7 +70,6 @@ const CENSUS = f.struct({
   version: f.count,
   ready: f.flag,
   changedAt: f.count,
-  progress: f.count,
   extent: f.indexed(EXTENTS),
   floor: f.count,
   seen: SEEN,

@@ -101,7 +101,7 @@ export const FRAMES = {
     lives: f.array(LIFE_DIGEST, MAX_LIVES)
   }),
   /** `version` asks for a confirmation unless it is 0. */
-  'map-compare': f.struct({ map: MAP_NAME, sum: f.count, version: f.count, progress: f.count }),
+  'map-compare': f.struct({ map: MAP_NAME, sum: f.count, version: f.count }),
   'map-digest': f.struct({
     map: MAP_NAME,
     reply: f.flag,
@@ -149,8 +149,6 @@ export interface MapCensus {
   ready: boolean
   /** When the latest change that the sender knows of was made, in ms since the Unix epoch, or 0. */
   changedAt: number
-  /** Orders the sender's copy among the stored ones. A receiver that has all of the sender's state has reached it too. */
-  progress: number
   floor: number
   seen: Seen
   buckets: readonly { readonly bucket: number; readonly dots: readonly Dot[] }[]

@@ -67,3 +67,5 @@ export const MAX_FOUNDING_ADDRESSES = 64
 
 /** Domain separation prefix for record signatures. */
 export const RECORD_SIGNATURE_DOMAIN = 'phoenix-member-record:1:'
+/** The writers that the summary of a map's stored copy lists. */
+export const MAX_HEADS = 8

@@ -143,3 +143,12 @@ export type OverlayMessage = f.Tagged<'kind', typeof FRAMES>
 export type Digest = Extract<OverlayMessage, { kind: 'digest' }>
 export type Delta = Extract<OverlayMessage, { kind: 'delta' }>
 export type Ack = Extract<OverlayMessage, { kind: 'ack' }>
+
+/** Describes a stored copy of a gossip map. */
+export interface CopySummary {
+  /** The floor of the copy's causal context, and the number of dots above it. */
+  readonly floor: number
+  readonly size: number
+  /** For each of the writers that have changed the copy last, the hash of its ID and the number of its dots. */
+  readonly heads: readonly (readonly [writer: number, count: number])[]
+}

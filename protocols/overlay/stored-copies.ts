@@ -1,7 +1,8 @@
 /** The membership entries that tell which node stores a gossip map or a rate limit. */
 
 import * as f from '../envelope/control/fields.ts'
-import { MAX_LABEL_BYTES, MAX_PEER_BYTES } from './constants.ts'
+import { MAX_HEADS, MAX_LABEL_BYTES, MAX_PEER_BYTES } from './constants.ts'
+import type { CopySummary } from './messages.ts'
 
 /** Both prefixes are followed by the item, which is the key of the map's or the limit's own entry. */
 export const STORED_PREFIX = 'stored/'
@@ -10,6 +11,11 @@ export const ABSENT_PREFIX = 'absent/'
 /** How long members remember a stored copy after its node has left or failed, at most, in ms. */
 export const MAX_ABSENCE_MS = 7 * 86_400_000
 
+/** The absent nodes that members remember for one item. */
+export const MAX_HOLDERS = 8
+
+export const SUMMARY = f.map({ floor: f.count, size: f.count, heads: f.list(f.tuple(f.count, f.count), MAX_HEADS) })
+
 const STORED = f.map({
   /** How long the copy matters after its node has left or failed, in ms. Default `MAX_ABSENCE_MS`. */
   keep: f.optional(f.integer(0, MAX_ABSENCE_MS)),
@@ -17,8 +23,8 @@ const STORED = f.map({
   until: f.optional(f.count),
   /** The time up to which the copy has all changes. It is absent while the node keeps the copy up to date. */
   asOf: f.optional(f.count),
-  /** A lower bound on the progress of a map's copy. Copies of maps are ordered by it, and not by `asOf`. */
-  progress: f.optional(f.count)
+  /** What the copy of a map has at least. Copies of maps are compared by it, and not by `asOf`. */
+  summary: f.optional(SUMMARY)
 })
 
 export const COPY_HOLDER = f.map({
@@ -26,8 +32,10 @@ export const COPY_HOLDER = f.map({
   name: f.text(MAX_LABEL_BYTES),
   until: f.count,
   asOf: f.count,
-  progress: f.optional(f.count)
+  summary: f.optional(SUMMARY)
 })
+
+export const ABSENT = f.list(COPY_HOLDER, MAX_HOLDERS)
 
 export type StoredEntry = f.Infer<typeof STORED>
 /** A node that stores an item. Its copy has the changes up to `asOf` and matters until `until`, in ms since the Unix epoch. */
@@ -35,4 +43,9 @@ export type CopyHolder = f.Infer<typeof COPY_HOLDER>
 
 /** These return undefined for an invalid entry. */
 export const readStoredEntry = f.lenient(STORED).decode
-export const readAbsentEntry = f.lenient(COPY_HOLDER).decode
+export const readAbsentEntry = f.lenient(ABSENT).decode
+
+/** Positive if the first copy is the larger one. A copy that includes another is never the smaller one. */
+export function compareSummaries(a: CopySummary | undefined, b: CopySummary | undefined): number {
+  return (a?.floor ?? 0) - (b?.floor ?? 0) || (a?.size ?? 0) - (b?.size ?? 0)
+}

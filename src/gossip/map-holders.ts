@@ -3,6 +3,8 @@
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
 import type { Member } from '../membership/core/types.ts'
+import type { CausalContext } from './core/causal-context.ts'
+import { includesCopy } from './core/copy-summary.ts'
 import type { Holder, ReplicaState } from './core/map-sources.ts'
 import type { GossipComponents } from './types.ts'
 
@@ -59,17 +61,19 @@ export class MapHolders {
   /** The node with the newest stored copy of the map, if it has left or failed. */
   absent(map: string): CopyHolder | undefined {
     const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)
-    return holder && !this.#isLive(holder) ? holder : undefined
+    return holder && !this.isLive(holder) ? holder : undefined
   }
 
-  /** The node with the newest stored copy of the map, live or absent, if that has more than this progress. */
-  ahead(map: string, progress: number): CopyHolder | undefined {
-    const holder = this.#c.copies.holderOf(ENTRY_PREFIX + map)
-    if (holder?.progress === undefined || holder.progress <= progress) return undefined
-    return !this.#isLive(holder) || this.#c.admits(holder.peer, map) ? holder : undefined
+  /** The nodes, live or absent, that store a change which a replica with this causal context lacks. */
+  ahead(map: string, context: CausalContext): CopyHolder[] {
+    const { copies, admits } = this.#c
+    const isAhead = ({ summary }: CopyHolder): boolean => summary !== undefined && !includesCopy(context, summary)
+    return copies
+      .holdersOf(ENTRY_PREFIX + map)
+      .filter((one) => isAhead(one) && (!this.isLive(one) || admits(one.peer, map)))
   }
 
-  #isLive({ peer }: CopyHolder): boolean {
+  isLive({ peer }: CopyHolder): boolean {
     const state = this.#c.membership.member(peer)?.state
     return state === 'alive' || state === 'suspect'
   }

@@ -3,13 +3,15 @@
 import { codecOf } from '../../protocols/envelope/control/field-codecs.ts'
 import * as f from '../../protocols/envelope/control/fields.ts'
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../protocols/gossip/map-codec.ts'
+import type { CopySummary } from '../../protocols/overlay/messages.ts'
+import { SUMMARY } from '../../protocols/overlay/stored-copies.ts'
 import type { Change } from '../base/core/change.ts'
 import type { Store } from '../storage/types.ts'
-import { MIN_PROGRESS } from './core/map-replica.ts'
+import { summarise, UNKNOWN_COPY } from './core/copy-summary.ts'
 import type { ObservedRemoveMap } from './core/observed-remove-map.ts'
 
 const PREFIX = 'gossip/'
-const MARKS = f.struct({ floor: f.count, sharedUntil: f.count, progress: f.count })
+const MARKS = f.struct({ sharedUntil: f.count, summary: SUMMARY })
 const marks = codecOf('marks of a map', MARKS)
 
 type Marks = f.Infer<typeof MARKS>
@@ -20,10 +22,9 @@ export function storedMaps(store: Store): string[] {
   return Array.from(names, decodeURIComponent)
 }
 
-/** Reads the progress of a stored map without loading it. Never rejects, because the store reports damage. */
-export async function storedProgress(store: Store, id: string): Promise<number> {
-  const stored = await readMarks(store, prefixOf(id)).catch(() => undefined)
-  return Math.max(MIN_PROGRESS, stored?.progress ?? 0)
+/** Reads the summary of a stored map without loading it. Never rejects, because the store reports damage. */
+export async function storedSummary(store: Store, id: string): Promise<CopySummary> {
+  return (await readMarks(store, prefixOf(id)).catch(() => undefined))?.summary ?? UNKNOWN_COPY
 }
 
 async function readMarks(store: Store, prefix: string): Promise<Marks | undefined> {
@@ -37,12 +38,14 @@ function prefixOf(id: string): string {
 }
 
 /**
- * Stores one record of live cells per key, one of seen ranges per writer, and one with the floor, the progress and
+ * Stores one record of live cells per key, one of seen ranges per writer, and one with the summary and
  * `sharedUntil`, the time up to which a peer has had this node's writes. All are updated atomically. Call `save` only
  * after `load`, or it replaces records that were never read.
  */
 export class MapStore {
   isLoaded = false
+  /** Describes the stored state, once the latest `save` has resolved. */
+  summary: CopySummary = UNKNOWN_COPY
   readonly #store: Store
   readonly #prefix: string
   readonly #map: ObservedRemoveMap
@@ -76,10 +79,9 @@ export class MapStore {
     if (!this.#isMerging) this.#keys.add(key)
   }
 
-  /** Merges the stored state, and resolves to the stored marks. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
-  async load(): Promise<{ sharedUntil?: number; progress: number }> {
+  /** Merges the stored state, and resolves to the stored `sharedUntil`. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
+  async load(): Promise<number | undefined> {
     const { context } = this.#map
-    let progress = 0
     for await (const [, value] of this.#store.entries(`${this.#prefix}key/`)) {
       const changes = decodeChanges(value)
       this.#merge(() => {
@@ -88,13 +90,13 @@ export class MapStore {
     }
     for await (const [, value] of this.#store.entries(`${this.#prefix}seen/`)) {
       const seen = decodeSeen(value)
-      progress = MIN_PROGRESS
       this.#merge(() => context.merge(seen, 0))
     }
     this.#marks = await readMarks(this.#store, this.#prefix)
-    context.merge([], this.#marks?.floor ?? 0)
+    this.summary = this.#marks?.summary ?? UNKNOWN_COPY
+    context.merge([], this.summary.floor)
     this.isLoaded = true
-    return { ...this.#marks, progress: Math.max(progress, this.#marks?.progress ?? 0) }
+    return this.#marks?.sharedUntil
   }
 
   #merge(apply: () => void): void {
@@ -104,12 +106,13 @@ export class MapStore {
   }
 
   /** Resolves once all changes are on disk. After `ERR_STORAGE` the next call retries them. */
-  save(sharedUntil: number, progress: number): Promise<void> {
+  save(sharedUntil: number): Promise<void> {
     const [keys, writers] = [[...this.#keys], [...this.#writers]]
     const changes = [...keys.map((key) => this.#cellsOf(key)), ...writers.map((writer) => this.#rowOf(writer))]
-    const { floor } = this.#map.context
-    if (this.#marks?.floor !== floor || this.#marks.sharedUntil !== sharedUntil || this.#marks.progress !== progress) {
-      this.#marks = { floor, sharedUntil, progress }
+    const { context } = this.#map
+    if (writers.length > 0 || this.#marks?.summary.floor !== context.floor || this.#marks.sharedUntil !== sharedUntil) {
+      this.summary = summarise(context, writers, this.summary)
+      this.#marks = { sharedUntil, summary: this.summary }
       changes.push({ key: `${this.#prefix}marks`, value: marks.encode(this.#marks) })
     }
     if (changes.length === 0) return this.#synced

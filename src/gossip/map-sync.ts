@@ -49,7 +49,7 @@ const LINGER_MS = 10_000
 /**
  * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
  * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
- * It is never ready while an absent node is known to store a copy with more progress.
+ * It is never ready while an absent node is known to store a change that it lacks.
  * After a sleep or a loss of all peers, the next `ready` merges the holders again. The replica serves its peers meanwhile.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
@@ -71,8 +71,6 @@ export class MapSync {
   #isMerged = false
   /** The node's count of joins when the replica began to merge its sources. What it merged before then may be outdated. */
   #mergingInJoin = 0
-  /** The node's count of joins when the replica was last found to lack no known copy. */
-  #currentInJoin: number | undefined
   #announcement: 'due' | 'sent' | 'acknowledged' = 'due'
   #entry: { state: ReplicaState; version: number } | undefined
   #timer: Timer | undefined
@@ -106,7 +104,7 @@ export class MapSync {
   }
 
   #resetSources(): void {
-    this.#ready = this.#currentInJoin = undefined
+    this.#ready = undefined
     this.#isMerged = false
     this.#restartMerging()
   }
@@ -117,15 +115,12 @@ export class MapSync {
     this.#announcement = 'due'
   }
 
-  /** Once true, it stays so until the node sleeps or loses the mesh, because the replica gets the changes meanwhile. */
-  isCurrent(): boolean {
-    const { isJoined, joins } = this.#c.membership
-    if (isJoined && this.#currentInJoin !== joins && this.#ahead() === undefined) this.#currentInJoin = joins
-    return isJoined && this.#currentInJoin === joins
+  #ahead(): CopyHolder[] {
+    return this.#c.holders.ahead(this.map.id, this.map.state.context)
   }
 
-  #ahead(): CopyHolder | undefined {
-    return this.#c.holders.ahead(this.map.id, this.map.replica.progress)
+  #absentAhead(): CopyHolder | undefined {
+    return this.#ahead().find((holder) => !this.#c.holders.isLive(holder))
   }
 
   /** A new promise replaces one that has rejected. The replica keeps trying whether or not a caller waits. */
@@ -142,9 +137,9 @@ export class MapSync {
   }
 
   #isOutdated(): boolean {
-    const { membership, holders } = this.#c
+    const { membership } = this.#c
     if (!membership.isJoined || membership.joins !== this.#mergingInJoin) return true
-    return this.#ahead() !== undefined && holders.absent(this.map.id) !== undefined
+    return this.#absentAhead() !== undefined
   }
 
   async #becomeReady(): Promise<void> {
@@ -160,11 +155,11 @@ export class MapSync {
 
   async #load(): Promise<void> {
     await this.map.load()
-    this.#copy.announce(false)
+    this.#save().catch(() => {})
     this.#step()
   }
 
-  /** A replica that ends may have no further round, so it announces its progress at once. */
+  /** A replica that ends may have no further round, so it announces its copy at once. */
   async #save(): Promise<void> {
     await this.map.save()
     if (!this.#stopped.signal.aborted) this.#copy.announce(this.#isEnding)
@@ -245,8 +240,8 @@ export class MapSync {
   /** The absent node whose stored copy this replica lacks, or would outlast the writes that only this replica has. */
   #awaitedHolder(): CopyHolder | undefined {
     const { map } = this
-    const isLacking = !this.#isMerged && this.#ahead() !== undefined
-    return isLacking || map.unseen > 0 ? this.#c.holders.absent(map.id) : undefined
+    const lacked = this.#isMerged ? undefined : this.#absentAhead()
+    return lacked ?? (map.unseen > 0 ? this.#c.holders.absent(map.id) : undefined)
   }
 
   /** Hands the replica over and releases it. After a failure, the next round tries again. Never rejects. */
@@ -274,9 +269,10 @@ export class MapSync {
   round(): void {
     const { map } = this
     const announce = (): void => {
-      if (!this.#stopped.signal.aborted) this.#copy.round()
+      const hasReadyPeer = this.#c.holders.of(map.id).some(({ state, isAlive }) => state === 'ready' && isAlive)
+      if (!this.#stopped.signal.aborted) this.#copy.round(hasReadyPeer || !this.#c.membership.isJoined)
     }
-    if (map.isLoaded) map.save().then(announce, () => {})
+    if (map.isLoaded && map.durable) map.save().then(announce, () => {})
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
     else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS))
       void this.close()
@@ -309,6 +305,7 @@ export class MapSync {
     const sendings = effects.filter((effect) => effect.kind === 'send')
     this.#c.sender.sendAll(sendings, reply)
     let isNews = map.replica.confirmed > confirmed
+    if (isNews) this.#copy.confirmed()
     for (const effect of effects) {
       if (effect.kind === 'confirm') this.#confirm(effect, reply)
       else if (effect.kind === 'caught-up' && !this.#isMerged && this.#sources.merged(effect.from, effect.ready)) {
@@ -365,13 +362,13 @@ export class MapSync {
     if (membership.joins !== this.#mergingInJoin) this.#restartMerging()
     const source = sender.sourceOf(id)
     const isArriving = source !== undefined && host.isConnected(source) && holders.some(({ peer }) => peer === source)
-    const next = this.#sources.next(holders, isArriving ? source : undefined, this.#ahead()?.peer)
+    const ahead = this.#ahead().map(({ peer }) => peer)
+    const next = this.#sources.next(holders, isArriving ? source : undefined, ahead)
     if (next.kind === 'fetch') {
       sender.abandon(id)
       this.#handle(next)
     } else if (next.kind === 'ready' || (next.kind === 'no-source' && this.#announcement === 'acknowledged')) {
       this.#isMerged = true
-      this.#currentInJoin = membership.joins
       this.map.becomeReady()
       this.#announce()
     } else if (next.kind === 'no-source') this.#awaitAcknowledgement()

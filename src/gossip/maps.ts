@@ -11,7 +11,7 @@ import { elementOf } from './collections.ts'
 import type { ReceivedRumour } from './listeners.ts'
 import { MapDeliveries } from './map-deliveries.ts'
 import { MapHolders } from './map-holders.ts'
-import { storedMaps, storedProgress } from './map-store.ts'
+import { storedMaps, storedSummary } from './map-store.ts'
 import { MapSync } from './map-sync.ts'
 import { randomIncarnation } from './outbox.ts'
 import type { GossipSender } from './sender.ts'
@@ -78,10 +78,9 @@ export class Maps {
     for (const id of storedMaps(this.#c.store())) this.#stored.add(id)
     for (const id of this.#stored.values().take(MAX_MAPS)) {
       this.#announceStored(id, undefined)
-      void storedProgress(this.#c.store(), id).then((progress) => {
+      void storedSummary(this.#c.store(), id).then((summary) => {
         // A replica that has been loaded meanwhile makes its own announcements.
-        if (!this.#isStopped && !this.#replicas.get(id)?.map.isLoaded)
-          this.#c.copies.holdAt(ENTRY_PREFIX + id, progress)
+        if (!this.#isStopped && !this.#replicas.get(id)?.map.isLoaded) this.#c.copies.holdAt(ENTRY_PREFIX + id, summary)
       })
     }
   }
@@ -152,7 +151,6 @@ export class Maps {
       now: () => clock.now(),
       random: () => rng.random(),
       changed: (map) => this.#change(map),
-      isCurrent: () => sync.isCurrent(),
       ready: () => sync.ready,
       flush: () => sync.flush(),
       closed: () => void sync.close()

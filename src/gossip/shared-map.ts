@@ -3,6 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_KEYS, MAX_MAP_BYTES } from '../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapChange } from '../../protocols/gossip/messages.ts'
+import type { CopySummary } from '../../protocols/overlay/messages.ts'
 import type { Random } from '../base/core/machine.ts'
 import type { Store } from '../storage/types.ts'
 import { EarlyWrites } from './core/early-writes.ts'
@@ -21,8 +22,6 @@ export interface SharedMapComponents {
   random: Random
   /** Schedules a broadcast and a save for the end of the event-loop iteration. */
   changed(map: SharedMap): void
-  /** Whether the replica has merged every known newer copy. Only then do its changes raise its progress. */
-  isCurrent(): boolean
   ready(): Promise<void>
   flush(): Promise<void>
   closed(): void
@@ -31,6 +30,12 @@ export interface SharedMapComponents {
 /** The time from opening a map to closing it. */
 export interface Opening {
   isOpen: boolean
+}
+
+/** A state that is on disk, and the replica's version at that time. */
+export interface SavedCopy {
+  readonly summary: CopySummary
+  readonly version: number
 }
 
 /** The combined local changes to a key. A dot is removed only once, so `over` has no duplicates. */
@@ -59,8 +64,8 @@ export class SharedMap {
   opening: Opening = { isOpen: false }
   /** Whether the program has passed `durable: false`, and so accepts that the map ends with its last replica. */
   isTransient = false
-  /** The progress of the copy on disk, or 0. */
-  savedProgress = 0
+  /** Undefined until `save` has stored something. */
+  saved: SavedCopy | undefined
   readonly #c: SharedMapComponents
   readonly #early: EarlyWrites
   readonly #watches = new Set<Pick<MapWatcher<unknown>, 'push' | 'close' | 'fail'>>()
@@ -139,7 +144,6 @@ export class SharedMap {
     const change = this.state.write(this.#writer, key, value, time, replaced)
     if (change === undefined) return undefined
     this.#written = this.state.context.lastOf(this.#writer)
-    this.#advance()
     this.#noteChange()
     const made = this.#made
     made.version = this.replica.version
@@ -280,12 +284,7 @@ export class SharedMap {
     for (const change of changes) this.state.join(change)
     // A replica that is not ready may be hearing an old rumour, and learns the time from its sources.
     if (this.replica.isReady && this.state.context.changes > before) this.#noteChange()
-    this.#advance()
     this.#checkOverfull()
-  }
-
-  #advance(): void {
-    if (this.isLoaded && this.#c.isCurrent()) this.replica.advance()
   }
 
   #noteChange(time: number = Number.POSITIVE_INFINITY): void {
@@ -302,7 +301,6 @@ export class SharedMap {
     const effects: ReplicaEffect[] = []
     if (input.kind === 'receive' && input.message.kind === 'map-census') this.#noteChange(input.message.changedAt)
     this.replica.handle(input, 0, effects)
-    this.#advance()
     if (input.kind === 'receive') {
       const { from, message } = input
       const isEqual = message.kind === 'map-compare' && message.sum === this.state.sum
@@ -353,9 +351,7 @@ export class SharedMap {
   }
 
   async #load(): Promise<void> {
-    const { sharedUntil: time = this.#shared.time, progress } = await this.#store!.load()
-    this.savedProgress = progress
-    this.replica.progress = Math.max(this.replica.progress, progress)
+    const time = (await this.#store!.load()) ?? this.#shared.time
     this.#shared.time = time
     // The stored writes that no peer has had count as one, so that the next confirmation covers them.
     const unshared = this.state.cells().filter((cell) => this.#isUnshared(cell))
@@ -370,10 +366,10 @@ export class SharedMap {
   async save(): Promise<void> {
     if (!this.isLoaded || this.#loading !== undefined) await (this.#loading ?? this.load())
     if (!this.isStored) return
-    this.#advance()
-    const { progress } = this.replica
-    await this.#store!.save(this.#shared.time, progress)
-    this.savedProgress = Math.max(this.savedProgress, progress)
+    const saving = this.#store!.save(this.#shared.time)
+    const copy = { summary: this.#store!.summary, version: this.replica.version }
+    await saving
+    if (copy.version > (this.saved?.version ?? 0)) this.saved = copy
   }
 }
 

@@ -1,11 +1,14 @@
 /** Tracks which node stores a gossip map or a rate limit, also while that node is absent. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import type { CopySummary } from '../../protocols/overlay/messages.ts'
 import {
+  ABSENT,
   ABSENT_PREFIX,
-  COPY_HOLDER,
   type CopyHolder,
+  compareSummaries,
   MAX_ABSENCE_MS,
+  MAX_HOLDERS,
   readAbsentEntry,
   readStoredEntry,
   STORED_PREFIX,
@@ -16,17 +19,17 @@ import { isAnnouncer } from './announcers.ts'
 import type { Member, MembershipEvent } from './core/types.ts'
 import type { Membership } from './types.ts'
 
-/** Enough for all maps and limits of two nodes. Beyond it, the oldest record goes. */
+/** Enough for all maps and limits of two nodes. Beyond it, the oldest item's records go. */
 const MAX_ABSENT = 4_000
 
 export type HolderRecord = readonly [item: string, holder: CopyHolder]
 
 /**
- * A node announces each item that it stores. When the node with the newest copy leaves or fails, the members keep a
+ * A node announces each item that it stores. When it leaves or fails and no other copy is known to have all its changes, the members keep a
  * record of it and announce that, so newcomers learn it with the view. A node without a copy can then tell a new item
  * from one whose holder is away, and a node with an older copy can tell that it lacks changes.
  *
- * A record ends when it expires or a live member has a copy that is as new. Its expiry is a wall-clock time, so that
+ * A record ends when it expires or another copy is known to have all its changes. Its expiry is a wall-clock time, so that
  * passing it on does not extend it. There is no timer: expired records are ignored, and removed at the next change of the members.
  */
 export class StoredCopies {
@@ -35,8 +38,9 @@ export class StoredCopies {
   readonly #membership: Membership
   readonly #clock: Pick<Clock, 'now'>
   readonly #own = new Map<string, StoredEntry>()
-  readonly #absent = new Map<string, CopyHolder>()
-  readonly #announced = new Map<string, CopyHolder>()
+  /** The lists are not empty, and have the newest copy first. A map has several records if its copies may have diverged. */
+  readonly #absent = new Map<string, readonly CopyHolder[]>()
+  readonly #announced = new Map<string, readonly CopyHolder[]>()
 
   constructor(membership: Membership, clock: Pick<Clock, 'now'>) {
     this.#membership = membership
@@ -49,9 +53,9 @@ export class StoredCopies {
     this.#hold(item, { keep: Math.min(MAX_ABSENCE_MS, Math.ceil(keep)) })
   }
 
-  /** Announces a copy of a map that has at least this progress. */
-  holdAt(item: string, progress: number): void {
-    this.#hold(item, { progress })
+  /** Announces a copy of a map that has at least what the summary says. */
+  holdAt(item: string, summary: CopySummary): void {
+    this.#hold(item, { summary })
   }
 
   /** Announces a copy that has the changes up to `asOf`, and is of no use after `until`. Both are in ms since the Unix epoch. */
@@ -65,39 +69,44 @@ export class StoredCopies {
     if (JSON.stringify(known) === JSON.stringify(entry)) return
     this.revision++
     if (this.#set(STORED_PREFIX + item, entry)) this.#own.set(item, entry)
-    const absent = this.#absent.get(item)
-    if (absent !== undefined && this.#covers(entry, absent)) this.#forget(item)
+    this.#forget(item, (absent) => this.#covers(entry, absent))
   }
 
   release(item: string): void {
     if (this.#own.delete(item)) this.#membership.delete(STORED_PREFIX + item)
   }
 
-  /** The other node, live or absent, with the newest of the item's copies that still matter. */
-  holderOf(item: string): CopyHolder | undefined {
-    const absent = this.#absent.get(item)
-    let newest = absent !== undefined && absent.until > this.#clock.now() ? absent : undefined
-    for (const member of this.#membership.members()) {
-      const holder = this.#asHolder(member, item)
-      if (holder !== undefined && (newest === undefined || compare(holder, newest) >= 0)) newest = holder
-    }
-    return newest
+  /** The other nodes, live or absent, with copies of the item that still matter. */
+  holdersOf(item: string): CopyHolder[] {
+    const live = Iterator.from(this.#membership.members()).flatMap((member) =>
+      [this.#asHolder(member, item) ?? []].flat()
+    )
+    return [...live, ...this.#unexpired(item)]
   }
 
-  /** The highest progress that another member announces for a map, or 0. */
-  liveProgress(item: string): number {
-    const members = Iterator.from(this.#membership.members())
-    return members.reduce((highest, member) => Math.max(highest, entryOf(member, item)?.progress ?? 0), 0)
+  /** The one of them with the newest copy. */
+  holderOf(item: string): CopyHolder | undefined {
+    return this.holdersOf(item).sort((a, b) => compare(b, a))[0]
+  }
+
+  /** The largest copy of a map that another member announces. */
+  largestLive(item: string): CopySummary | undefined {
+    const summaries = Array.from(this.#membership.members(), (member) => entryOf(member, item)?.summary)
+    return summaries.reduce((largest, one) => (compareSummaries(one, largest) > 0 ? one : largest), undefined)
   }
 
   /** The records that this node would have if all members left now. */
   records(): HolderRecord[] {
-    const records = new Map(this.#absent)
+    const records = new Map(this.#absent.keys().map((item) => [item, this.#unexpired(item)]))
     for (const [item, holder] of Iterator.from(this.#membership.members()).flatMap((member) => this.#heldBy(member))) {
-      const isNeeded = this.#isNewer(holder, records.get(item)) && !this.#covers(this.#own.get(item), holder)
-      if (isNeeded && (records.size < MAX_ABSENT || records.has(item))) records.set(item, holder)
+      const isNeeded = !this.#covers(this.#own.get(item), holder) && (records.size < MAX_ABSENT || records.has(item))
+      if (isNeeded) records.set(item, withHolder(records.get(item) ?? [], holder))
     }
-    return [...records]
+    return [...records].flatMap(([item, holders]) => holders.map((holder) => [item, holder] as const))
+  }
+
+  #unexpired(item: string): readonly CopyHolder[] {
+    return this.#absent.get(item)?.filter(({ until }) => until > this.#clock.now()) ?? []
   }
 
   /** Adopts the records of an earlier process. Call it before membership starts. */
@@ -120,14 +129,14 @@ export class StoredCopies {
     const { peer, name } = member.record
     const now = Math.floor(this.#clock.now())
     const until = Math.min(now + (entry.keep ?? MAX_ABSENCE_MS), entry.until ?? Number.POSITIVE_INFINITY)
-    return until > now ? { peer, name, until, asOf: entry.asOf ?? now, progress: entry.progress } : undefined
+    return until > now ? { peer, name, until, asOf: entry.asOf ?? now, summary: entry.summary } : undefined
   }
 
   /** Whether a live node's copy still matters, and has every change that the absent node has. */
   #covers(entry: StoredEntry | undefined, absent: CopyHolder): boolean {
     if (entry === undefined) return false
-    const { until = Number.POSITIVE_INFINITY, asOf = Number.POSITIVE_INFINITY, progress } = entry
-    return until > this.#clock.now() && compare({ asOf, progress }, absent) >= 0
+    const { until = Number.POSITIVE_INFINITY, asOf = Number.POSITIVE_INFINITY, summary } = entry
+    return until > this.#clock.now() && includes({ asOf, summary }, absent)
   }
 
   #onMembership(event: MembershipEvent): void {
@@ -136,8 +145,9 @@ export class StoredCopies {
       if (key.startsWith(STORED_PREFIX)) this.#onStored(event.member, key.slice(STORED_PREFIX.length))
       else if (key.startsWith(ABSENT_PREFIX)) {
         const item = key.slice(ABSENT_PREFIX.length)
-        if (this.#remember(item, readAbsentEntry(value)) && isAnnouncer(this.#membership)) this.#announce(item)
-      } else if (isBack(event.member, key, this.#absent.get(key))) this.#forget(key)
+        const news = readAbsentEntry(value)?.filter((holder) => this.#remember(item, holder)) ?? []
+        if (news.length > 0 && isAnnouncer(this.#membership)) this.#announce(item)
+      } else this.#forget(key, (absent) => isBack(event.member, key, absent))
     } else if (event.kind === 'member-down' || event.kind === 'member-up') {
       if (event.kind === 'member-down' && event.reason !== 'evicted')
         for (const [item, holder] of this.#heldBy(event.member)) this.#remember(item, holder)
@@ -147,52 +157,55 @@ export class StoredCopies {
 
   #onStored(member: Member, item: string): void {
     this.revision++
-    const absent = this.#absent.get(item)
-    if (absent === undefined) return
-    if (absent.peer === member.record.peer || this.#covers(entryOf(member, item), absent)) this.#forget(item)
+    this.#forget(item, (absent) => absent.peer === member.record.peer || this.#covers(entryOf(member, item), absent))
   }
 
   /** Returns true if the record is news. */
-  #remember(item: string, holder: CopyHolder | undefined): boolean {
-    if (holder === undefined || holder.peer === this.#membership.self.peer) return false
+  #remember(item: string, holder: CopyHolder): boolean {
+    if (holder.peer === this.#membership.self.peer) return false
     const now = this.#clock.now()
     // The margin allows for skew, and keeps a wrong clock from making a record permanent.
     if (holder.until <= now || holder.until > now + 2 * MAX_ABSENCE_MS) return false
-    if (!this.#isNewer(holder, this.#absent.get(item)) || this.#covers(this.#own.get(item), holder)) return false
+    const holders = withHolder(this.#unexpired(item), holder)
+    if (!holders.includes(holder) || this.#covers(this.#own.get(item), holder)) return false
     for (const member of this.#membership.members())
       if (this.#covers(entryOf(member, item), holder) || isBack(member, item, holder)) return false
-    this.#absent.set(item, holder)
+    this.#absent.set(item, holders)
     this.revision++
-    if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!)
+    if (this.#absent.size > MAX_ABSENT) this.#forget(this.#absent.keys().next().value!, () => true)
     return true
-  }
-
-  #isNewer(holder: CopyHolder, known: CopyHolder | undefined): boolean {
-    return known === undefined || known.until <= this.#clock.now() || compare(holder, known) > 0
   }
 
   #review(): void {
     if (this.#absent.size === 0) return
     const now = this.#clock.now()
-    const announces = isAnnouncer(this.#membership)
-    for (const [item, { until }] of this.#absent) {
-      if (until <= now) this.#forget(item)
-      else if (announces) this.#announce(item)
-    }
+    for (const item of this.#absent.keys()) this.#forget(item, ({ until }) => until <= now)
+    if (isAnnouncer(this.#membership)) for (const item of this.#absent.keys()) this.#announce(item)
   }
 
   #announce(item: string): void {
-    const holder = this.#absent.get(item)!
+    const holders = this.#absent.get(item)!
     const announced = this.#announced.get(item)
     // Members note one departure at slightly different times, which is not worth another update.
-    const isSameCopy = announced?.peer === holder.peer && announced.progress === holder.progress
-    if (isSameCopy && holder.asOf - announced.asOf < 60_000) return
-    if (this.#set(ABSENT_PREFIX + item, COPY_HOLDER.encode(holder))) this.#announced.set(item, holder)
+    const isAnnounced = ({ peer, summary, asOf }: CopyHolder): boolean =>
+      announced!.some(
+        (one) => one.peer === peer && compareSummaries(one.summary, summary) === 0 && asOf - one.asOf < 60_000
+      )
+    if (announced?.length === holders.length && holders.every(isAnnounced)) return
+    if (this.#set(ABSENT_PREFIX + item, ABSENT.encode(holders))) this.#announced.set(item, holders)
   }
 
-  #forget(item: string): void {
-    this.#absent.delete(item)
-    if (this.#announced.delete(item)) this.#membership.delete(ABSENT_PREFIX + item)
+  #forget(item: string, isOver: (holder: CopyHolder) => boolean): void {
+    const known = this.#absent.get(item)
+    if (known === undefined || !known.some(isOver)) return
+    const holders = known.filter((holder) => !isOver(holder))
+    if (holders.length === 0) {
+      this.#absent.delete(item)
+      if (this.#announced.delete(item)) this.#membership.delete(ABSENT_PREFIX + item)
+    } else {
+      this.#absent.set(item, holders)
+      if (this.#announced.has(item)) this.#announce(item)
+    }
   }
 
   /** Returns false if this node has no room for the entry. The callers are timers and listeners, which must not throw. */
@@ -207,25 +220,41 @@ export class StoredCopies {
   }
 }
 
-/** Positive if the first copy is the newer one. The copies of a rate limit have no progress. */
-function compare(a: Pick<CopyHolder, 'progress' | 'asOf'>, b: CopyHolder): number {
-  return (a.progress ?? 0) - (b.progress ?? 0) || a.asOf - b.asOf
+type Copy = Pick<CopyHolder, 'summary' | 'asOf'>
+
+/** Positive if the first copy is the newer one. The copies of a rate limit have no summary. */
+function compare(a: Copy, b: Copy): number {
+  return compareSummaries(a.summary, b.summary) || a.asOf - b.asOf
+}
+
+/** Whether the first copy is known to have all changes of the second. Only a replica can tell that of unlisted writers. */
+function includes(a: Copy, b: Copy): boolean {
+  const counts = new Map(a.summary?.heads)
+  return compare(a, b) >= 0 && (b.summary?.heads ?? []).every(([writer, count]) => (counts.get(writer) ?? 0) >= count)
+}
+
+/** Adds a holder unless a listed one makes it needless, and drops those that it makes needless. */
+function withHolder(holders: readonly CopyHolder[], holder: CopyHolder): readonly CopyHolder[] {
+  const replaces = (a: CopyHolder, b: CopyHolder): boolean => (a.peer === b.peer ? compare(a, b) >= 0 : includes(a, b))
+  if (holders.some((known) => replaces(known, holder))) return holders
+  const others = holders.filter((known) => !replaces(holder, known))
+  return [holder, ...others].sort((a, b) => compare(b, a)).slice(0, MAX_HOLDERS)
 }
 
 /** Whether the member is the holder, and announces the item or its copy. A record could promise more than it has, and never end. */
-function isBack(member: Member, item: string, holder: CopyHolder | undefined): boolean {
-  return member.record.peer === holder?.peer && (member.entries.has(item) || entryOf(member, item) !== undefined)
+function isBack(member: Member, item: string, holder: CopyHolder): boolean {
+  return member.record.peer === holder.peer && (member.entries.has(item) || entryOf(member, item) !== undefined)
 }
 
 function entryOf({ entries }: Member, item: string): StoredEntry | undefined {
   return readStoredEntry(entries.get(STORED_PREFIX + item)?.value)
 }
 
-/** The error of a call that has waited in vain for the newest stored copy of `subject`, such as `map "flags"`. */
+/** The error of a call that has waited in vain for a stored copy of `subject`, such as `map "flags"`. */
 export function holderAway(subject: string, { peer, name, until }: CopyHolder): MeshError {
   const date = new Date(until).toISOString()
   const text =
-    `Timed out waiting for ${subject}. Node "${name}" (${peer}) has its newest stored copy, and no running node serves it. ` +
+    `Timed out waiting for ${subject}. Node "${name}" (${peer}) has a stored copy with changes that no running node serves. ` +
     'Start that node with its dataDir and its program, and try again. ' +
     `If its data is gone for good, use another name for the ${subject}, or wait until ${date}, when the mesh gives up on that copy.`
   return new MeshError('ERR_TIMEOUT', text, { details: { peers: [peer], until } })

@@ -267,6 +267,43 @@ describe('an older copy of a map', () => {
     await waitsForHolder(mesh)
   })
 
+  for (const [first, second] of [
+    [1, 2],
+    [2, 1]
+  ] as const)
+    for (const change of ['write', 'deletion'])
+      it(`of node ${first} waits for a diverged one, if the smaller has a ${change} that the larger lacks`, async () => {
+        await using mesh = await storingMesh(4)
+        const [smaller, larger] = [await ready(mesh, 1), await ready(mesh, 2)]
+        mesh.partition([0, 1], [2, 3])
+        await mesh.advance(15_000)
+        if (change === 'write') smaller.set('model', 'small')
+        else smaller.delete('model')
+        for (const key of 'abcde') larger.set(key, 1)
+        for (const i of [1, 2]) await mesh.nodes[i]!.stop()
+        await mesh.advance(15_000)
+        mesh.heal()
+        await mesh.advance(60_000)
+        for (const i of [3, 0]) await mesh.nodes[i]!.stop()
+        for (const i of mesh.nodes.keys()) mesh.crash(i)
+        for (const i of [0, first]) await mesh.restart(i)
+        await assert.rejects(ready(mesh, first), { code: 'ERR_TIMEOUT', message: new RegExp(`"node-${second}"`) })
+        await mesh.restart(second)
+        const map = await ready(mesh, first)
+        assert.deepEqual([map.get('model'), map.get('e')], [change === 'write' ? 'small' : undefined, 1])
+      })
+
+  it('holds up no newer copy, however many writers there have been since', async () => {
+    await using mesh = await outdatedMesh()
+    await mesh.nodes[3]!.stop()
+    for (let i = 0; i < 12; i++) {
+      await mesh.nodes[1]!.stop()
+      await mesh.restart(1)
+      ;(await ready(mesh, 1)).set('model', i)
+    }
+    assert.equal((await ready(mesh, 0)).get('model'), 11)
+  })
+
   it('is ready once the last holder has handed the map to its disk', async () => {
     await using mesh = await outdatedMesh()
     await mesh.restart(2)

@@ -25,7 +25,6 @@ const CENSUS = {
   version: 0,
   ready: true,
   changedAt: 0,
-  progress: 0,
   floor: 0,
   buckets: [],
   extent: 'whole'
@@ -231,9 +230,7 @@ describe('the gossip of a node', () => {
       if (digest.kind !== 'map-digest') return
       sendAll(liar.links, [{ to: from, message: { ...CENSUS, map: read.id, token: digest.token, seen } }])
     }
-    sendAll(liar.links, [
-      { to: reader.peer, message: { kind: 'map-compare', map: read.id, sum: 0, version: 0, progress: 0 } }
-    ])
+    sendAll(liar.links, [{ to: reader.peer, message: { kind: 'map-compare', map: read.id, sum: 0, version: 0 } }])
     await mesh.world.time.advance(200)
     written.write('lost', Uint8Array.of(2))
     await mesh.world.time.advance(5_000)

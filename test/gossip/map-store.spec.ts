@@ -16,7 +16,7 @@ describe('a map on disk', () => {
       map.write(`writer-${i}`, 'x', Uint8Array.of(1), i)
       map.write(`writer-${i}`, 'x', undefined, i)
     }
-    await disk.save(7, 3)
+    await disk.save(7)
     let written = 0
     const { write } = store
     store.write = (changes) => {
@@ -24,14 +24,11 @@ describe('a map on disk', () => {
       return write.call(store, changes)
     }
     map.write('writer-0', 'x', Uint8Array.of(2), 1)
-    await disk.save(7, 3)
-    assert.ok(written < 100, `${written} bytes`)
+    await disk.save(7)
+    assert.ok(written < 200, `${written} bytes`)
     const again = new ObservedRemoveMap()
-    assert.deepEqual(await new MapStore(store, ID, again).load(), {
-      floor: map.context.floor,
-      sharedUntil: 7,
-      progress: 3
-    })
+    const loaded = new MapStore(store, ID, again)
+    assert.deepEqual([await loaded.load(), loaded.summary], [7, disk.summary])
     assert.equal(again.sum, map.sum)
   })
 

@@ -16,7 +16,7 @@ describe('StoredCopies', () => {
       set() {}
     }
     const copies = new StoredCopies(membership as never, { now: () => 1_000 })
-    const value = { peer: 'office', name: 'office', until: 9_000, asOf: 500 }
+    const value = [{ peer: 'office', name: 'office', until: 9_000, asOf: 500 }]
     notify({ kind: 'entry', member: holder, entry: { key: ABSENT_PREFIX + ITEM, value } })
     assert.equal(copies.holderOf(ITEM)?.asOf, 100)
   })

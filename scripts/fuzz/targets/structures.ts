@@ -63,11 +63,18 @@ export const structures: readonly Target[] = [
     burst: 20,
     life: 1,
     since: 7,
-    reserved: [{ node: 1, mark: 2, share: 0.25, until: 7 }],
+    reserved: [{ node: 1, mark: 2, share: 0.25, left: 0.5, until: 7 }],
     informed: true
   }),
-  structure('overlay stored copy', readStoredEntry, { keep: 1_000, until: 7, asOf: 5, progress: 3 }),
-  structure('overlay absent holder', readAbsentEntry, { peer: 'peer', name: 'office', until: 7, asOf: 5, progress: 3 }),
+  structure('overlay stored copy', readStoredEntry, {
+    keep: 1_000,
+    until: 7,
+    asOf: 5,
+    summary: { floor: 0, size: 3, heads: [[1, 2]] }
+  }),
+  structure('overlay absent holder', readAbsentEntry, [
+    { peer: 'peer', name: 'office', until: 7, asOf: 5, summary: { floor: 0, size: 3, heads: [[1, 2]] } }
+  ]),
   structure('publish-subscribe interest', readInterest, {
     pattern: 'news.*',
     delivery: 'at-least-once',

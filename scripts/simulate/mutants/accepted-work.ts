@@ -48,7 +48,7 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a map is ready before it has fetched a replica',
     file: 'src/gossip/map-sync.ts',
-    find: 'const next = this.#sources.next(holders, isArriving ? source : undefined, this.#ahead()?.peer)',
+    find: 'const next = this.#sources.next(holders, isArriving ? source : undefined, ahead)',
     replace: "const next = { kind: 'ready' }"
   },
   {
@@ -64,32 +64,32 @@ export const acceptedWork: readonly Mutant[] = [
     name: 'a map is ready from an older copy while the newest is away',
     seed: 68,
     file: 'src/gossip/map-holders.ts',
-    find: 'holder.progress <= progress',
-    replace: 'progress > 0'
+    find: '!includesCopy(context, summary)',
+    replace: 'context.size === 0'
   },
   {
     ...ACCEPTED,
-    name: 'the holders of a map announce its progress only when they stop',
+    name: 'the holders of a map announce their copies only when they stop',
     seed: 323,
     file: 'src/gossip/copy-announcer.ts',
-    find: 'others < savedProgress && others <= this.#others',
+    find: 'isLarger(copy.summary, others) && !isLarger(others, this.#others)',
     replace: 'false'
   },
   {
     ...ACCEPTED,
-    name: 'a restarted node announces a stored map without its progress',
+    name: 'a restarted node announces a stored map without its summary',
     seed: 68,
     file: 'src/gossip/maps.ts',
-    find: 'holdAt(ENTRY_PREFIX + id, progress)',
-    replace: 'holdAt(ENTRY_PREFIX + id, 1)'
+    find: 'holdAt(ENTRY_PREFIX + id, summary)',
+    replace: 'holdAt(ENTRY_PREFIX + id, { floor: 0, size: 1, heads: [] })'
   },
   {
     ...ACCEPTED,
     name: 'an older copy of a map passes the newest by writes of its own',
     seed: 323,
-    file: 'src/gossip/shared-map.ts',
-    find: 'this.isLoaded && this.#c.isCurrent()',
-    replace: 'this.isLoaded'
+    file: 'src/gossip/core/copy-summary.ts',
+    find: 'heads.every(hasHead)',
+    replace: 'true'
   },
   // A graceful stop loses nothing.
   {

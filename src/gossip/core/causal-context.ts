@@ -19,6 +19,8 @@ interface Difference {
 
 interface Row {
   readonly writer: string
+  /** The fingerprint of `writer`. */
+  readonly hash: number
   readonly bucket: number
   readonly seen: SeenWrites
   /** The fingerprint and the size of the writer's live cells. */
@@ -46,7 +48,7 @@ export class CausalContext {
   nextGeneration = 1
   /** Counts the changes of the context and of the live cells. */
   changes = 0
-  /** The number of seen writes, without those below the floor. */
+  /** The number of seen dots, without those below the floor. */
   size = 0
   /** Called when the row of a writer has changed or is gone. */
   onChange: (writer: string) => void = () => {}
@@ -84,6 +86,12 @@ export class CausalContext {
   /** The highest write number seen from `writer`, or 0. */
   lastOf(writer: string): number {
     return this.#rows.get(writer)?.seen.last ?? 0
+  }
+
+  /** The number of dots seen from the writer whose ID has this fingerprint. It is 0 if the writer has no row. */
+  countOf(hash: number): number {
+    for (const row of this.#buckets.get(hash % BUCKETS) ?? []) if (row.hash === hash) return sizeOf(row.seen.bounds)
+    return 0
   }
 
   /** Undefined if the writer has no row. */
@@ -192,8 +200,9 @@ export class CausalContext {
   #row(writer: string): Row | undefined {
     let row = this.#rows.get(writer)
     if (row !== undefined || this.isBelowFloor(writer)) return row
-    const bucket = fingerprint(writer) % BUCKETS
-    row = { writer, bucket, seen: new SeenWrites(), liveSum: 0, liveBytes: 0, sum: 0 }
+    const hash = fingerprint(writer)
+    const bucket = hash % BUCKETS
+    row = { writer, hash, bucket, seen: new SeenWrites(), liveSum: 0, liveBytes: 0, sum: 0 }
     this.#rows.set(writer, row)
     this.#buckets.set(bucket, (this.#buckets.get(bucket) ?? new Set<Row>()).add(row))
     this.#rowsAdded++

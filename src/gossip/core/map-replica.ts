@@ -22,9 +22,6 @@ export type ReplicaEffect =
   /** The driver sends the message once the state is as safe as this node can make it. */
   | { kind: 'confirm'; to: string; message: MapMessage }
 
-/** The progress of a stored copy in which no change has been counted. A node without a copy has 0. */
-export const MIN_PROGRESS = 1
-
 /** Size limits for one answer and for one frame of it. They match a link's credit and batch size. */
 const ANSWER_BYTES = 2 ** 20
 const FRAME_BYTES = 48 * 1_024
@@ -41,13 +38,6 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
   confirmed = 0
   /** The wall-clock time of the latest known change. Deletions leave no cell, so the state cannot tell it. */
   changedAt = 0
-  /**
-   * Orders the copies of the map, and never falls. It rises to that of a peer whose whole state is merged, and with each
-   * write or removal that `advance` counts.
-   */
-  progress = 0
-  /** Added to the operation count, so that progress does not fall when old writers are dropped. */
-  #offset = MIN_PROGRESS
   readonly #name: string
   readonly #map: ObservedRemoveMap
   readonly #random: Random
@@ -80,13 +70,6 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
     return this.version
   }
 
-  /** Counts the changes so far. A replica that lacks a known copy must not call it, or its own writes would hide that. */
-  advance(): void {
-    const { operations } = this.#map
-    this.#offset = Math.max(this.#offset, this.progress - operations)
-    this.progress = Math.min(operations + this.#offset, Number.MAX_SAFE_INTEGER)
-  }
-
   handle(input: ReplicaInput, _now: number, sink: Sink<ReplicaEffect>): void {
     if (input.kind === 'fetch') this.#ask(input.of, { reply: true, isDetailed: true }, sink)
     else if (input.kind === 'offer') this.#compare(input.to, sink)
@@ -104,17 +87,15 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
   }
 
   #compare(to: string, sink: Sink<ReplicaEffect>): void {
-    const state = { sum: this.#map.sum, version: this.#unconfirmed, progress: this.progress }
+    const state = { sum: this.#map.sum, version: this.#unconfirmed }
     sink.push({ kind: 'send', to, message: { kind: 'map-compare', map: this.#name, ...state } })
   }
 
   #receive(from: string, message: MapMessage, sink: Sink<ReplicaEffect>): void {
     switch (message.kind) {
       case 'map-compare':
-        if (message.sum === this.#map.sum) {
-          this.progress = Math.max(this.progress, message.progress)
-          this.#confirm(from, message.version, sink)
-        } else this.#ask(from, { reply: true, isDetailed: false }, sink)
+        if (message.sum === this.#map.sum) this.#confirm(from, message.version, sink)
+        else this.#ask(from, { reply: true, isDetailed: false }, sink)
         break
       case 'map-digest':
         this.#answer(from, message, sink)
@@ -136,7 +117,6 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
   #take(from: string, census: MapCensus, sink: Sink<ReplicaEffect>): void {
     this.#isMerging = !this.#map.take(census, this.#rescue)
     if (!this.#isMerging) {
-      this.progress = Math.max(this.progress, census.progress)
       sink.push({ kind: 'caught-up', from, ready: census.ready })
       // A peer with a lower floor may have writes that this replica ignores. It rescues them when it takes the floor.
       if (census.floor >= this.#map.context.floor) this.#confirm(from, census.version, sink)
@@ -168,7 +148,7 @@ export class MapReplica implements Machine<ReplicaInput, ReplicaEffect> {
     sink.push({
       kind: 'send',
       to,
-      message: { kind: 'map-census', map, changedAt: this.changedAt, progress: this.progress, ...state, ...census }
+      message: { kind: 'map-census', map, changedAt: this.changedAt, ...state, ...census }
     })
     if (digest.reply) this.#ask(to, { reply: false, isDetailed: false }, sink)
   }

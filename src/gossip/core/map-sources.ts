@@ -37,13 +37,16 @@ const OPENING_SOURCES = 8
  * If no holder is ready, every stored or leaving replica is required, which covers a cold start. So are a few opening
  * ones. Their writes are concurrent with this opening, and merging all would take quadratic work in a large mesh.
  *
- * In either case, a holder that is known to store a newer copy than those is required too, even if it is absent.
+ * In either case, every holder that is known to store a change which those lack is required too, even if it is absent.
  */
 export class MapSources {
   readonly #asked = new Set<string>()
   readonly #merged = new Set<string>()
   /** Holders that were live and stored during this opening. One that becomes ready has yet to pass its writes on. */
   readonly #stored = new Set<string>()
+  /** The holders that were asked because they were ahead, and those that were ahead and absent at the previous step. */
+  readonly #askedAhead = new Set<string>()
+  #absent: readonly string[] = []
   #hasReadyCopy = false
   /** The attempts at further ready holders, and all attempts before the first ready copy. */
   #extras = 0
@@ -57,15 +60,22 @@ export class MapSources {
     return isNew
   }
 
-  /** `arriving` is the holder whose answer is outstanding, and `ahead` is the node with a newer stored copy. */
-  next(holders: readonly Holder[], arriving: string | undefined, ahead?: string): NextStep {
+  /** `arriving` is the holder whose answer is outstanding, and `ahead` has the nodes that store changes which the replica lacks. */
+  next(holders: readonly Holder[], arriving: string | undefined, ahead: readonly string[] = []): NextStep {
+    const live = holders.filter(({ peer, isAlive }) => isAlive && ahead.includes(peer))
+    const absent = ahead.filter((peer) => !live.some((holder) => holder.peer === peer))
+    // The record of an absent node ends when a live holder has its changes, which an earlier answer may have lacked.
+    if (this.#absent.some((peer) => !absent.includes(peer))) this.#askedAhead.clear()
+    this.#absent = absent
     const step = this.#next(holders, arriving)
-    if (ahead === undefined || step.kind === 'fetch' || step.kind === 'wait') return step
-    const holder = holders.find(({ peer, isAlive }) => peer === ahead && isAlive)
-    if (holder === undefined) this.#merged.delete(ahead)
-    // A holder that keeps writing is always ahead of its last answer.
-    else if (this.#merged.has(ahead)) return step
-    return holder === undefined || arriving !== undefined ? { kind: 'wait' } : this.#fetch(holder)
+    if (step.kind === 'fetch' || step.kind === 'wait') return step
+    // One answer is enough, because a holder that keeps writing may always be ahead of its last one.
+    const holder = live.find(({ peer }) => !this.#askedAhead.has(peer) || !this.#merged.has(peer))
+    if (holder === undefined && absent.length === 0) return step
+    if (holder === undefined || arriving !== undefined) return { kind: 'wait' }
+    this.#askedAhead.add(holder.peer)
+    this.#merged.delete(holder.peer)
+    return this.#fetch(holder)
   }
 
   #next(holders: readonly Holder[], arriving: string | undefined): NextStep {

@@ -88,6 +88,8 @@ export class ObservedRemoveMap {
     const over = replaced.map(({ writer, number }) => ({ writer, number }))
     if (value === undefined && over.length === 0) return undefined
     const number = this.context.lastOf(writer) + 1
+    // A deletion takes a dot that is never live, so the causal context shows which replicas have it.
+    if (value === undefined) over.push({ writer, number })
     const change = { key, cell: value && { key, writer, number, time, value }, over }
     this.join(change)
     return change
@@ -112,11 +114,6 @@ export class ObservedRemoveMap {
       isChanged ||= hasCapacity
     }
     if (isChanged) this.#changed(key, this.get(key), before)
-  }
-
-  /** The number of seen writes plus the number of removed ones. It falls only when the floor rises. */
-  get operations(): number {
-    return 2 * this.context.size - this.#liveWrites
   }
 
   /** A fingerprint that is equal on replicas with the same live writes and the same causal context. */

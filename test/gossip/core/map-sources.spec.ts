@@ -49,3 +49,16 @@ describe('the sources of a newly opened map', () => {
     assert.ok(asked.length <= 28)
   })
 })
+
+describe('a holder that has taken over the changes of an absent node', () => {
+  it('is fetched again, once', () => {
+    const sources = new MapSources()
+    const holders = [{ peer: 'office', state: 'stored', isAlive: true }] as const
+    const steps = [['office', 'laptop'], ['laptop'], ['office'], ['office']].map((ahead) => {
+      const { kind } = sources.next(holders, undefined, ahead)
+      if (kind === 'fetch') sources.merged('office', false)
+      return kind
+    })
+    assert.deepEqual(steps, ['fetch', 'wait', 'fetch', 'no-source'])
+  })
+})

@@ -131,7 +131,7 @@ describe('an observed-remove map', () => {
       map.write('a', `key-${i}`, value(i), i)
       map.write('a', `key-${i}`, undefined, i)
     }
-    assert.deepEqual([map.size, map.bytes, seenBy(map)], [0, 0, [['a', [1, 10_000]]]])
+    assert.deepEqual([map.size, map.bytes, seenBy(map)], [0, 0, [['a', [1, 20_000]]]])
   })
 
   it("does not delete peers' writes when it is full", () => {

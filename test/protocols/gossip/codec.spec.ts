@@ -53,7 +53,7 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
     stopping: fc.boolean(),
     lives: fc.array(fc.record({ origin: fc.string({ maxLength: 60 }), life: fc.nat(), heard: ranges }))
   }),
-  fc.record({ kind: fc.constant('map-compare' as const), map, sum, version: sum, progress: sum }),
+  fc.record({ kind: fc.constant('map-compare' as const), map, sum, version: sum }),
   fc.record({ kind: fc.constant('map-confirm' as const), map, version: sum }),
   fc.record({
     kind: fc.constant('map-digest' as const),
@@ -75,7 +75,6 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
     floor: sum,
     ready: fc.boolean(),
     changedAt: sum,
-    progress: sum,
     extent: fc.constantFrom(...EXTENTS),
     buckets
   })
@@ -140,7 +139,6 @@ describe('the gossip codec', () => {
       version: 0,
       ready: true,
       changedAt: 0,
-      progress: 0,
       floor: 0,
       seen: [],
       extent: 'whole',

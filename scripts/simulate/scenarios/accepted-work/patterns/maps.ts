@@ -12,8 +12,6 @@ import type { Process } from '../process.ts'
 import type { Pattern, Program } from '../program.ts'
 
 const SETTING = 'model'
-/** The default `gossip.interval`. */
-const ROUND_MS = 1_000
 /** A process that stands still for less than the failure timeout has not left the mesh, and its replica just lags. */
 const LAG_MS = 5_000 + SPREAD_MS
 
@@ -22,12 +20,8 @@ interface Change {
   readonly at: number
   /** When each replica was first seen to have the change. */
   readonly seen: Map<Process, number>
-  /** The storages of the replicas that were in contact with its process afterwards. Samples miss a short-lived value. */
-  readonly reached: Set<string>
   /** Since when each process could know that a disk has the change. */
   readonly told: Map<Process, number>
-  /** The changes that its process lacked when it made this one, although it could know of them. */
-  readonly despite: readonly Change[]
 }
 
 interface Key {
@@ -81,12 +75,7 @@ export class Maps implements Pattern {
 
   #newChange(by: Process): Change {
     const { now } = this.#program
-    const despite = this.#lackedBy(by).flatMap(([, change]) => (this.#couldKnow(by, change) ? change : []))
-    return { by, at: now, seen: new Map([[by, now]]), reached: new Set(), told: new Map(), despite }
-  }
-
-  #changes(): Change[] {
-    return [...this.#keys.values().flatMap(({ write, deletion }) => [write, deletion ?? []].flat()), ...this.#defaults]
+    return { by, at: now, seen: new Map([[by, now]]), told: new Map() }
   }
 
   /** The latest change of each key, if the replica does not show it. */
@@ -115,17 +104,12 @@ export class Maps implements Pattern {
     program.contacts.sample()
     const lacked = this.#lackedBy(process)
     const isFirst = this.#ready.values().every((other) => other === process)
-    const held = this.#changes().filter((one) => !lacked.some(([, change]) => change === one))
     for (const [key, change] of lacked) {
       if (!this.#couldKnow(process, change)) continue
       // The processes that wait for a seed to found the mesh are no members of it yet.
       if (program.excuse('separate-meshes', isFirst)) continue
-      const holders = [...change.seen.keys()]
-      const isRival = (other: Change): boolean =>
-        !other.despite.includes(change) && holders.some((holder) => holder.hasDisk && !hasStored(holder, other))
-      const isDiverged = !holders.some(({ isActive }) => isActive) && held.some(isRival)
-      const details = { key, on: process.name, holders: holders.map(({ name }) => name) }
-      program.must(program.excuse('diverged-copies', isDiverged), 'a ready map has the known changes', details)
+      const holders = Array.from(change.seen.keys(), ({ name }) => name)
+      program.must(false, 'a ready map has the known changes', { key, on: process.name, holders })
     }
   }
 
@@ -173,10 +157,6 @@ export class Maps implements Pattern {
     const program = this.#program
     for (const [process, map] of this.#replicas) {
       if (!process.isActive) continue
-      for (const { by, at, reached } of this.#changes()) {
-        const isReached = at < program.now - ROUND_MS && program.contacts.areTogether(by, process, ROUND_MS)
-        if (isReached && this.#ready.has(process)) reached.add(process.storage)
-      }
       for (const [key, { write, deletion }] of this.#keys) {
         const isPresent = key === SETTING ? typeof map.get(key) === 'number' : map.has(key)
         const change = isPresent ? write : write.seen.has(process) ? deletion : undefined
@@ -241,8 +221,4 @@ export class Maps implements Pattern {
     )
     return program.excuse('abandoned', isReported) || program.excuse('last-copy', endedMesh)
   }
-}
-
-function hasStored({ storage }: Process, { seen, reached }: Change): boolean {
-  return reached.has(storage) || seen.keys().some((process) => process.storage === storage)
 }
