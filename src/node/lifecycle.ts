@@ -78,7 +78,7 @@ export class Lifecycle {
     const { rejoining } = platform.network
     const restore = await latestRestore(persistence.marks).catch(() => 'unreadable')
     if (rejoining === undefined || this.#closing) return
-    const holders = new HolderStore(copies, store, clock)
+    const holders = new HolderStore(copies, this.#services.absentHosts, store, clock)
     this.#rejoiner = new Rejoiner({ host, rejoining, membership, clock, rng: platform.rng, store, holders, emit })
     await this.#rejoiner.start(config, restore)
   }

@@ -39,6 +39,10 @@ export class AbsenceReports {
     return this.#reports.get(peer)
   }
 
+  all(): Iterable<[peer: string, report: Readonly<Report>]> {
+    return this.#reports
+  }
+
   /** Call it when membership declares a member dead. */
   witness({ record: { peer, name, incarnation }, isStale }: Member): void {
     const { clock, membership, reconnections, resumeTimeout } = this.#components
@@ -54,13 +58,14 @@ export class AbsenceReports {
     for (const [other, report] of this.#reports) if (report.source === 'doubtful') this.#forget(other)
   }
 
-  /** Takes on the live members' report about a peer, unless it has expired or this node knows the peer's state itself. */
-  adopt(peer: string): AwayEntry | undefined {
+  /** Takes on a stored report about a peer, or else the live members', unless it has expired or this node knows the peer's state itself. */
+  adopt(peer: string, stored?: AwayEntry): AwayEntry | undefined {
     const { clock, membership, reconnections, resumeTimeout } = this.#components
     const member = membership.member(peer)
     const isUnknown =
       member === undefined ? reconnections.stateOf(peer) !== 'gone' : member.isLongGone || this.reliesOnOthers(peer)
-    const [latest] = isUnknown && peer !== membership.self.peer ? this.#entriesAbout(peer) : []
+    if (!isUnknown || peer === membership.self.peer) return undefined
+    const latest = stored ?? this.#entriesAbout(peer)[0]
     if (latest === undefined) return undefined
     const { name, incarnation, isAwaited } = latest
     const until = Math.min(latest.until, Math.floor(clock.now() + resumeTimeout))

@@ -8,6 +8,7 @@ import type { Timer } from '../base/ports.ts'
 import { isAway } from '../links/core/peer-state.ts'
 import type { PeerChange } from '../links/resumption/reconnections.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
+import type { AwayRecord } from '../membership/holder-store.ts'
 import { AbsenceReports, type AbsenceReportsComponents } from './absence-reports.ts'
 import { mayHandle } from './core/candidates.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
@@ -80,14 +81,30 @@ export class AbsentHosts {
 
   /** Adopts the members' report about a host, or drops the host once the last of them has deleted it. */
   #reportChanged(peer: string): void {
-    const { membership, clock } = this.#components
+    const { membership } = this.#components
     const awaitsReport = this.#reports.get(peer) === undefined && this.#reports.reliesOnOthers(peer)
     if (!awaitsReport && (this.#hosts.has(peer) || this.#unawaited.has(peer))) {
       const isHearsay = this.#reports.get(peer)?.source === 'adopted' && membership.member(peer)?.state !== 'alive'
       if (isHearsay && !this.#reports.isAnnouncedElsewhere(peer)) this.#drop(peer)
-      return
-    }
-    const report = this.#reports.adopt(peer)
+    } else this.#adopt(peer)
+  }
+
+  /** The reports about the hosts that are still expected, for the next process of this node. */
+  records(): AwayRecord[] {
+    return [...this.#reports.all()].flatMap(([peer, { name, incarnation, until, isAwaited }]): AwayRecord[] => {
+      const missing = this.#missingOn(peer)
+      return missing === undefined ? [] : [[peer, { name, incarnation, until, isAwaited, ...missing }]]
+    })
+  }
+
+  /** Call it before membership starts. */
+  restore(records: readonly AwayRecord[]): void {
+    for (const [peer, report] of records) this.#adopt(peer, report)
+  }
+
+  #adopt(peer: string, stored?: AwayEntry): void {
+    const { clock } = this.#components
+    const report = this.#reports.adopt(peer, stored)
     if (report === undefined) return
     this.#drop(peer)
     const expiry = clock.after(report.until - clock.now(), () => this.#drop(peer))

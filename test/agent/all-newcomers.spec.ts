@@ -45,6 +45,23 @@ describe('a node that joins while a host is absent', () => {
     )
   const outcomeAt = async (admin: Agent): Promise<number | string> => mesh.run(sendToAll(admin))
 
+  for (const how of ['stop', 'crash'])
+    it(`learns of the host from a seed that has restarted alone after a ${how}, until the host counts as gone`, async () => {
+      await start({ disks: true })
+      await mesh.run(mesh.nodes[2]!.stop())
+      await cutOff()
+      if (how === 'stop') await mesh.run(mesh.nodes[0]!.stop())
+      // The seed then restarts without bootstrap peers. The partition hides the host's end from it.
+      for (const i of mesh.nodes.keys()) mesh.crash(i)
+      await mesh.restart(0)
+      await host(0)
+      const admin = await join()
+      await mesh.run(mesh.nodes[LATE]!.ready())
+      assert.equal(await outcomeAt(admin), 'ERR_NO_RESPONDERS')
+      await mesh.advance(60_000)
+      assert.equal(await outcomeAt(admin), 1)
+    })
+
   it('waits for the host in a send to all, a gather and a single send', async () => {
     await start()
     await host(ABSENT, 'only')

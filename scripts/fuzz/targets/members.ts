@@ -115,7 +115,15 @@ export const members: readonly Target[] = [
     name: 'remembered holders',
     read: holderRecords.decode,
     write: holderRecords.encode,
-    values: [{ format: 1, holders: [['item', { peer, name: 'office', until: 7, asOf: 5, progress: 3 }]] }]
+    values: [
+      {
+        format: 1,
+        holders: [
+          ['item', { peer, name: 'office', until: 7, asOf: 5, summary: { floor: 0, size: 3, heads: [[1, 2]] } }]
+        ],
+        away: [[peer, { name: 'office', incarnation: 1, until: 7, isAwaited: true, instances: [['agent', 'a', [1]]] }]]
+      }
+    ]
   }),
   target({
     name: 'overlay',
@@ -177,7 +185,7 @@ export const members: readonly Target[] = [
         format: 1,
         savedAt: 5,
         rest: 0,
-        reserved: [{ node: 1, mark: 2, share: 0.25, until: 7 }],
+        reserved: [{ node: 1, mark: 2, share: 0.25, left: 0.5, until: 7 }],
         buckets: [['echo', 1.5]]
       }
     ]
