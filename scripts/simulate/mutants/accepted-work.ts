@@ -54,7 +54,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a map is still ready after a sleep',
-    seed: 21,
+    seed: 8,
     file: 'src/gossip/map-sync.ts',
     find: 'if (!membership.isJoined || membership.joins !== this.#mergingInJoin) return true',
     replace: ''
@@ -78,7 +78,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a restarted node announces a stored map without its summary',
-    seed: 68,
+    seed: 93,
     file: 'src/gossip/maps.ts',
     find: 'holdAt(ENTRY_PREFIX + id, summary)',
     replace: 'holdAt(ENTRY_PREFIX + id, { floor: 0, size: 1, heads: [] })'
@@ -86,7 +86,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'an older copy of a map passes the newest by writes of its own',
-    seed: 323,
+    seed: 68,
     file: 'src/gossip/core/copy-summary.ts',
     find: 'heads.every(hasHead)',
     replace: 'true'
