@@ -15,7 +15,7 @@ import type { DeliveryEvent, WaitReason } from '../events.ts'
 import { noDataDirError } from '../failures.ts'
 import { AtLeastOnce } from './at-least-once.ts'
 import { AtMostOnce } from './at-most-once.ts'
-import { DeadLetterStore } from './dead-letters/dead-letter-store.ts'
+import { DeadLetterStore, type RetireId } from './dead-letters/dead-letter-store.ts'
 import { DeadLetterQueue } from './dead-letters/dead-letters.ts'
 import type { LostItem } from './dead-letters/lost-item.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -67,7 +67,8 @@ export class DeliveryService {
     this.#factory = new TrackedSendFactory(components)
     this.#numbers = new ProducerSequences(components)
     this.#outboxStore = new OutboxStore(store)
-    this.#deadLetterStore = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
+    const retireId: RetireId = (name, attributes) => this.#idempotent.retire(name, attributes)
+    this.#deadLetterStore = new DeadLetterStore(store, this.#numbers, limits.deadLetters, retireId)
     this.letters = new DeadLetterQueue({
       ...components,
       letterStore: this.#deadLetterStore,
@@ -94,7 +95,8 @@ export class DeliveryService {
       numbers: this.#numbers,
       outboxStore: this.#outboxStore,
       deadLetter: this.letters.addMessage.bind(this.letters),
-      rememberId: (send, outcome) => this.#idempotent.remember(send, outcome)
+      rememberId: (send) => this.#idempotent.remember(send),
+      retireId
     })
     this.scheduler = new Scheduler({
       ...tracking,

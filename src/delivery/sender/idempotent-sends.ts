@@ -27,8 +27,8 @@ export interface IdempotentSendsComponents {
 
 /**
  * The same id, sender and target identify the same message. A repeat joins the original if that is in flight, resolves
- * as a duplicate if it was delivered, and replays it if it is a dead letter. A repeat of an exactly-once message that has
- * ended in any other way is refused if the original may have committed.
+ * as a duplicate if it was delivered, and replays it if it is a dead letter. It is refused if the original was exactly once, may
+ * have committed, and has been cancelled or dropped.
  */
 export class IdempotentSends {
   readonly #components: IdempotentSendsComponents
@@ -39,12 +39,11 @@ export class IdempotentSends {
     this.#components = components
   }
 
-  /** Throws `ERR_LIMIT` or `ERR_QUEUE_FULL` if the id with this digest is new and cannot be remembered. Call before a message is accepted. */
+  /** Throws `ERR_LIMIT` if the id with this digest is new and cannot be remembered. Call before a message is accepted. */
   checkRoom(id: string, attributes: AttributeSet): void {
     const { ids, letterStore } = this.#components
     if (this.#inFlight.has(id) || letterStore.named(id) !== undefined || letterStore.taken(id) !== undefined) return
     ids.checkRoom(id, idOwnerOf(attributes))
-    if (attributes.guarantee?.mode === 'exactly-once') letterStore.checkRoom(attributes.routing!.target!, attributes)
   }
 
   /** See `SentIds.reserve`. */
@@ -131,12 +130,23 @@ export class IdempotentSends {
     this.reserve(template.attributes, -1)
   }
 
-  /** Returns the writes that remember the id of a message that was delivered, or has ended with an unknown outcome. */
-  remember({ identity, attempts, attempt, template }: TrackedSend, outcome: 'delivered' | 'unknown'): Change[] {
+  /** Returns the writes that remember a delivered message with an identity. */
+  remember({ identity, attempts, attempt, template }: TrackedSend): Change[] {
     const at = Math.floor(this.#components.clock.now())
-    const content = outcome === 'delivered' ? identity!.content : UNKNOWN_OUTCOME
+    const { id: name, content } = identity!
     const owner = idOwnerOf(template.attributes)
-    return this.#components.ids.add({ name: identity!.id, content, at, attempts, peer: attempt?.peer ?? '', owner })
+    return this.#components.ids.add({ name, content, at, attempts, peer: attempt!.peer, owner })
+  }
+
+  /**
+   * Returns the writes that keep the id of a discarded message that a worker may have run. A repeat would have a new
+   * number, so its receiver could not recognise it.
+   */
+  retire(name: string | undefined, attributes: AttributeSet): Change[] {
+    if (name === undefined || attributes.guarantee?.mode !== 'exactly-once') return []
+    const { ids, clock } = this.#components
+    const owner = idOwnerOf(attributes)
+    return ids.add({ name, content: UNKNOWN_OUTCOME, at: Math.floor(clock.now()), attempts: 1, peer: '', owner })
   }
 }
 
@@ -145,7 +155,7 @@ function assertSame(send: TrackedSend, content: ContentDigests): void {
   const agent = send.template.name
   const { id } = send.draft!
   const message = isSameContent(content, UNKNOWN_OUTCOME)
-    ? `The exactly-once message "${id}" to agent "${agent}" was withdrawn after it had been sent, and may have committed. Check the agent's state, and use a new id if it has not.`
+    ? `The exactly-once message "${id}" to agent "${agent}" was cancelled or dropped after it had been sent, and may have committed. Check the agent's state, and use a new id if it has not.`
     : `The id "${id}" was already used for a different message to agent "${agent}".`
   throw new MeshError('ERR_ID_REUSED', message, { details: { id, agent } })
 }

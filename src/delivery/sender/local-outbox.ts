@@ -9,6 +9,7 @@ import type { Template } from '../../messaging/options/templates.ts'
 import type { Store } from '../../storage/types.ts'
 import { Charges } from '../core/failure-policy.ts'
 import type { DeadLetterSink } from './at-least-once.ts'
+import type { RetireId } from './dead-letters/dead-letter-store.ts'
 import { DeleteBatcher } from './outbox/delete-batcher.ts'
 import type { OutboxStore, RecoveredMessage } from './outbox/outbox-store.ts'
 import { type PendingWrite, WriteAhead, type WriteAheadOwner } from './outbox/write-ahead.ts'
@@ -24,8 +25,9 @@ export interface LocalOutboxComponents extends SendingComponents {
   numbers: ProducerSequences
   outboxStore: OutboxStore
   deadLetter: DeadLetterSink
-  /** Returns the writes that remember a message with a caller-supplied id. */
-  rememberId: (send: TrackedSend, outcome: 'delivered' | 'unknown') => Change[]
+  /** Returns the writes that remember a delivered message with a caller-supplied id. */
+  rememberId: (send: TrackedSend) => Change[]
+  retireId: RetireId
 }
 
 export interface OutboxListener {
@@ -156,19 +158,16 @@ export class LocalOutbox implements WriteAheadOwner {
     send.copy.deferred = false
     numbers.verify(send.numbering)
     numbers.release(send.numbering)
-    const idChanges = send.identity === undefined ? undefined : rememberId(send, 'delivered')
+    const idChanges = send.identity === undefined ? undefined : rememberId(send)
     // Without an outbox record, a lost id would not be restored by a resend, so write it now.
     if (hasRecord) this.#removals.add(send.copy, idChanges)
     else if (idChanges !== undefined && idChanges.length > 0) void handled(store().write(idChanges))
   }
 
   /** Deletes a message that was cancelled or never accepted. Rejects with `ERR_STORAGE`. */
-  async remove(send: TrackedSend, mayHaveRun: boolean): Promise<void> {
-    const { numbers, store, outboxStore, rememberId } = this.#components
-    const { copy, numbering, identity, template } = send
-    // A repeat would have a new number, so its receiver could not recognise it.
-    const keepsId = mayHaveRun && identity !== undefined && template.delivery === 'exactly-once'
-    const idChanges = keepsId ? rememberId(send, 'unknown') : []
+  async remove({ copy, numbering, identity, template }: TrackedSend, mayHaveRun: boolean): Promise<void> {
+    const { numbers, store, outboxStore, retireId } = this.#components
+    const idChanges = mayHaveRun ? retireId(identity?.id, template.attributes) : []
     numbers.release(numbering)
     const changes = copy.key === '' ? idChanges : [...outboxStore.removal(copy.key, copy.body), ...idChanges]
     if (changes.length === 0) return

@@ -51,16 +51,26 @@ describe('the id of an exactly-once message', () => {
     assert.equal(await ledger.state.get('orders'), 1)
   })
 
-  it('keeps its dead letter at the limit, and new ids are refused instead', async () => {
-    await using mesh = await createMesh({ nodes: [{}, { limits: { deadLetters: 2 } }], disks: true })
-    await mesh.nodes[0]!.agent('ledger', { receive: () => Promise.reject(new Error('broken')) })
-    const shop = await mesh.nodes[1]!.agent('shop')
-    const codes = []
-    for (const id of ['a', 'b', 'c'])
-      codes.push(await shop.send('ledger', 1, { ...ORDER, id, maxRetries: 0 }).catch(({ code }) => code))
-    const letters = await Array.fromAsync(mesh.nodes[1]!.deadLetters.list(), ({ id }) => id)
-    assert.deepEqual([codes.at(-1), letters], ['ERR_QUEUE_FULL', ['a', 'b']])
-  })
+  for (const how of ['dropped', 'evicted'])
+    it(`is refused once the letter of a lost worker is ${how}, but not that of a declined message`, async () => {
+      await using mesh = await createMesh({ nodes: [{}, { limits: { deadLetters: 1 } }, {}], disks: true })
+      await mesh.nodes[0]!.agent('strict', { receive: () => Promise.reject(new Error('declined')) })
+      await mesh.nodes[2]!.agent('ledger', { receive: () => new Promise(() => mesh.crash(2)) })
+      const { deadLetters } = mesh.nodes[1]!
+      const shop = await mesh.nodes[1]!.agent('shop')
+      const send = (agent: string, id = ORDER.id): Promise<unknown> =>
+        shop.send(agent, 1, { ...ORDER, id, maxRetries: 0, ttl: 5_000 }).catch(({ code }) => code)
+      const codes = []
+      for (const agent of ['strict', 'ledger']) {
+        const first = await send(agent)
+        if (how === 'dropped') await deadLetters.drop(ORDER.id)
+        else await send('strict', `after-${agent}`)
+        const second = await send(agent)
+        codes.push(second === first ? 'same' : second)
+        for await (const { id } of deadLetters.list()) await deadLetters.drop(id)
+      }
+      assert.deepEqual(codes, ['same', 'ERR_ID_REUSED'])
+    })
 
   it('commits once if its sender crashes before the acknowledgement', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })

@@ -26,6 +26,8 @@ export interface StoredDeadLetter {
   readonly owner: string
   /** The digest of its caller-supplied id, if any. */
   readonly name: string | undefined
+  /** Set if the message has a caller-supplied id, and a worker may have run it. */
+  readonly inDoubt: AttributeSet | undefined
   /** Its sequence number, held until it is dropped so that a replay can be deduplicated. */
   readonly claim: Claim | undefined
   readonly peer: string
@@ -34,6 +36,9 @@ export interface StoredDeadLetter {
   /** The call that submitted the message had already resolved, so this letter is the only trace of the failure. */
   readonly isUnreported?: boolean
 }
+
+/** See `IdempotentSends.retire`. */
+export type RetireId = (name: string | undefined, attributes: AttributeSet) => Change[]
 
 const PREFIX = 'letters/'
 
@@ -47,6 +52,7 @@ export class DeadLetterStore {
   readonly #store: () => Store
   readonly #numbers: ProducerSequences
   readonly #limit: number
+  readonly #retireId: RetireId
   readonly #decoder = new StandaloneDecoder()
   readonly #byId = new Map<string, StoredDeadLetter>()
   readonly #evictable = new FairMap<string, StoredDeadLetter>(Number.POSITIVE_INFINITY, ({ owner }) => owner)
@@ -56,7 +62,8 @@ export class DeadLetterStore {
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
   #last = 0
 
-  constructor(store: () => Store, numbers: ProducerSequences, limit: number) {
+  constructor(store: () => Store, numbers: ProducerSequences, limit: number, retireId: RetireId) {
+    this.#retireId = retireId
     this.#store = store
     this.#numbers = numbers
     this.#limit = limit
@@ -89,7 +96,7 @@ export class DeadLetterStore {
         const owner = ownerOf(agent, draft.attributes)
         const isPinned =
           head.pinned ?? (head.pipeline !== undefined || (head.topic === undefined && body !== undefined))
-        this.putBack({ id, record, body, agent, owner, name: idDigestOf(draft), claim, peer, coordinated, isPinned })
+        this.putBack({ id, record, body, agent, owner, ...idOf(draft, claim), claim, peer, coordinated, isPinned })
       } catch (error) {
         unreadable(record, error)
       }
@@ -130,7 +137,7 @@ export class DeadLetterStore {
       body: head.body?.[0],
       agent,
       owner,
-      name: idDigestOf(draft),
+      ...idOf(draft, claim),
       claim,
       peer,
       coordinated,
@@ -138,7 +145,7 @@ export class DeadLetterStore {
       isUnreported
     }
     this.putBack(entry)
-    const changes = gone.flatMap(deletionOf)
+    const changes = gone.flatMap((letter) => this.#discarding(letter))
     changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })
     try {
       await this.#store().write(changes)
@@ -241,7 +248,7 @@ export class DeadLetterStore {
   async drop(id: string): Promise<void> {
     const entry = this.take(id)
     try {
-      await this.#store().write(deletionOf(entry))
+      await this.#store().write(this.#discarding(entry))
     } catch (error) {
       this.putBack(entry)
       throw error
@@ -249,6 +256,10 @@ export class DeadLetterStore {
       this.release(entry)
     }
     this.#settle(entry)
+  }
+
+  #discarding(letter: StoredDeadLetter): Change[] {
+    return [...deletionOf(letter), ...(letter.inDoubt === undefined ? [] : this.#retireId(letter.name, letter.inDoubt))]
   }
 
   #settle({ claim, peer }: StoredDeadLetter): void {
@@ -273,6 +284,12 @@ export class DeadLetterStore {
     for (let n = 2; this.#byId.has(free); n++) free = `${id}#${n}`
     return free
   }
+}
+
+/** A message gives up its number when its worker confirms that it has committed nothing. */
+function idOf(draft: Draft, claim: Claim | undefined): Pick<StoredDeadLetter, 'name' | 'inDoubt'> {
+  const name = idDigestOf(draft)
+  return { name, inDoubt: name === undefined || claim === undefined ? undefined : draft.attributes }
 }
 
 /** A publication has no target, so its queue group takes that place. */

@@ -190,9 +190,7 @@ export class DeadLetterQueue implements DeadLetters {
     const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
     const peer = claim === undefined ? '' : lost.numbering!.peer
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
-    // Only the letter keeps a repeat of an exactly-once id from committing again.
-    const guardsId = lost.template.delivery === 'exactly-once' && draft.id !== undefined
-    const pinned = lost.template.durable || lost.pinsLetter === true || draft.isResolvedEarly === true || guardsId
+    const pinned = lost.template.durable || lost.pinsLetter === true || draft.isResolvedEarly === true
     const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText, pinned }
     // A stored message stays where it is: copying an expired backlog would double it on disk.
     const key = body?.key ?? record

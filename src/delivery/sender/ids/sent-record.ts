@@ -35,7 +35,7 @@ export interface SentRecord {
   owner: string
 }
 
-/** The content of a withdrawn message that may have committed. No repeat matches it. */
+/** The content of an exactly-once message that has ended undelivered, but may have committed. No repeat matches it. */
 export const UNKNOWN_OUTCOME: ContentDigests = {
   encoded: '\0'.repeat(DIGEST_BYTES),
   canonical: '\0'.repeat(DIGEST_BYTES)
