@@ -203,4 +203,14 @@ describe('the graceful stop of a node with local state', () => {
       await ledger.close()
       assert.deepEqual(await node.stop().catch(({ details }) => details), outcome)
     })
+
+  for (const i of [0, 1])
+    it(`rejects on node ${i} while it is cut off`, async () => {
+      await using mesh = await createMesh({ nodes: 2 })
+      const ledger = await mesh.nodes[i]!.agent('ledger', { receive: put })
+      await ledger.send('ledger', null)
+      mesh.partition([0], [1])
+      await mesh.advance(15_000)
+      await assert.rejects(mesh.nodes[i]!.stop(), { details: { stateKeys: 1 } })
+    })
 })

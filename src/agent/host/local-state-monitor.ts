@@ -11,7 +11,7 @@ import { type AgentStateStore, STATE_PREFIX } from '../state/state.ts'
 export interface LocalStateMonitorComponents {
   readonly self: string
   readonly store: () => Pick<Store, 'durable' | 'keys'>
-  readonly membership: Pick<Membership, 'members'>
+  readonly membership: Pick<Membership, 'members' | 'isJoined'>
   readonly router: Pick<Router, 'group'>
   readonly absent: Pick<AbsentHosts, 'isEmpty' | 'lost'>
 }
@@ -67,8 +67,9 @@ export class LocalStateMonitor {
 
   /** The number of keys that a stop would take from a mesh that goes on. */
   get abandoned(): number {
-    const { store, membership } = this.#components
-    if (this.#onlyCopies.size === 0 || store().durable || Iterator.from(membership.members()).next().done) return 0
+    const { store, membership, absent } = this.#components
+    const isLast = membership.isJoined && absent.isEmpty && Iterator.from(membership.members()).next().done
+    if (this.#onlyCopies.size === 0 || store().durable || isLast) return 0
     const prefixOf = (key: string): string => key.slice(0, key.indexOf('/', STATE_PREFIX.length) + 1)
     return store()
       .keys(STATE_PREFIX)
