@@ -9,8 +9,15 @@ interface Read {
   abandon(): void
 }
 
-/** The readers on whose behalf the current code pulls a source. There are several if pipelines are chained. */
-const pulling = new AsyncLocalStorage<readonly ReadAhead[]>()
+/** One call of `next()` on a source. Code that the source has started keeps this context after the call has ended. */
+interface Pull {
+  /** The reader that pulls, and those after it if pipelines are chained. */
+  readonly readers: readonly ReadAhead[]
+  /** The first reader's `items` when the call began. */
+  readonly items: number
+}
+
+const pulling = new AsyncLocalStorage<Pull>()
 
 /**
  * The progress of a reader that asks its source for items before it has finished the earlier ones. An acknowledging
@@ -25,10 +32,10 @@ export class ReadAhead {
   items = 0
   results = 0
   readonly reads = new Set<Read>()
-  readonly #chain: readonly ReadAhead[] = [this, ...(pulling.getStore() ?? [])]
+  readonly #chain: readonly ReadAhead[] = [this, ...(pulling.getStore()?.readers ?? [])]
 
   pull<T>(source: AsyncIterator<T>): Promise<IteratorResult<T>> {
-    return pulling.run(this.#chain, () => source.next())
+    return pulling.run({ readers: this.#chain, items: this.items }, () => source.next())
   }
 
   taken(): void {
@@ -87,8 +94,11 @@ export function acknowledgingLoop<T>(loop: AsyncIterator<T>): AsyncIterator<T> {
     const acknowledges = hasMessage
     hasMessage = true
     // A new loop is not failed by a closing reader, because a source that retries would spin.
-    const readers = pulling.getStore()?.filter(({ state }) => state === 'open' || (state === 'closing' && acknowledges))
+    const pull = pulling.getStore()
+    const readers = pull?.readers.filter(({ state }) => state === 'open' || (state === 'closing' && acknowledges))
     if (readers === undefined) return loop.next()
+    // A loop that the source has only started in the background is not its input.
+    const isInput = pull!.items === pull!.readers[0]!.items
     const { promise, resolve, reject } = Promise.withResolvers<IteratorResult<T>>()
     let isStarted = false
     const forget = (): void => {
@@ -107,7 +117,7 @@ export function acknowledgingLoop<T>(loop: AsyncIterator<T>): AsyncIterator<T> {
       startIfFinished: () => {
         if (isStarted || (acknowledges && !readers.every(({ isFinished }) => isFinished))) return
         isStarted = true
-        if (acknowledges && !isPassedOn(readers, before)) fail(heldBackError())
+        if (acknowledges && isInput && !isPassedOn(readers, before)) fail(heldBackError())
         else void new Promise<IteratorResult<T>>((started) => started(loop.next())).then(deliver, reject).then(forget)
       },
       abandon: () => fail(new MeshError('ERR_ABORTED', 'The process() loop that reads this subscription has ended.'))

@@ -115,6 +115,26 @@ describe('a subscription as the source of a pipeline', () => {
       await again.return(undefined)
     })
 
+  it('does not refuse a loop that the source has only started', async () => {
+    const node = mesh.nodes[1]!
+    const agent = await node.agent('indexer')
+    const settings = agent.subscribe('settings', { delivery: 'at-least-once' })
+    await settings.ready
+    const pipeline = await node.pipeline('p', { stages: [STAGE] })
+    let seen: Promise<unknown[]>
+    async function* source(): AsyncGenerator<number> {
+      seen = collect(dataOf(settings))
+      yield 1
+      await mesh.sleep(5_000)
+    }
+    const results = collect(pipeline.process(source()))
+    await mesh.advance(1_000)
+    for (const item of numbers(3)) await agent.publish('settings', item)
+    await mesh.advance(5_000)
+    await settings.close()
+    assert.deepEqual([await results, await seen!], [[1], numbers(3)])
+  })
+
   it('continues past the messages that its filter, or a stage of an earlier pipeline, skips', async () => {
     const node = mesh.nodes[1]!
     const odd = ({ data }: Message): Promise<number> => (data % 2 ? data : Promise.reject(new Error('even')))
