@@ -26,7 +26,7 @@ export const TERM = 2_000
 /** Interval between probes of a peer that does not answer, in ms. */
 export const RETRY = 500
 /**
- * The largest fraction of a limit that nodes which joined after a failure leave unused for the failed nodes. Without
+ * The largest fraction of a limit that stays unused for nodes that have failed one at a time. Without
  * this cap, killing and replacing n nodes in turn would leave their replacements with 1/n of the limit.
  */
 export const MAX_RESERVED = 0.5

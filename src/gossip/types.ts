@@ -88,8 +88,8 @@ export interface Replicated {
   readonly name: string
   /**
    * Resolves once the node has joined the mesh and has the whole map, or knows that no other node holds it. Reads and
-   * writes are allowed earlier. Rejects with `ERR_NOT_JOINED`, with `ERR_TIMEOUT` if no replica answers or the node with
-   * the newest stored copy is away, or with `ERR_STORAGE`, `ERR_LIMIT` or `ERR_STOPPED`. The node keeps trying, so read
+   * writes are allowed earlier. Rejects with `ERR_NOT_JOINED`, with `ERR_TIMEOUT` if no replica answers or a node that
+   * stores a missing change is away, or with `ERR_STORAGE`, `ERR_LIMIT` or `ERR_STOPPED`. The node keeps trying, so read
    * `ready` again to wait again. After the node has slept or lost all its peers, it also waits for the missed changes.
    */
   readonly ready: Promise<void>
