@@ -54,8 +54,10 @@ export class AbsenceReports {
     if (!isStale && (isAwaited || membership.partial))
       this.#reports.set(peer, { name, incarnation, until, isAwaited, source })
     if (membership.isJoined || membership.isWaking) return
-    // This node is cut off, and its members may stop before it is back.
-    for (const [other, report] of this.#reports) if (report.source === 'doubtful') this.#forget(other)
+    // If several peers have fallen silent, this node is cut off, and they may stop before it is back.
+    // If only one has, the others have left, and this node is the only witness.
+    const doubtful = [...this.#reports].filter(([, report]) => report.source === 'doubtful')
+    if (doubtful.length > 1) for (const [other] of doubtful) this.#forget(other)
   }
 
   /** Takes on a stored report about a peer, or else the live members', unless it has expired or this node knows the peer's state itself. */

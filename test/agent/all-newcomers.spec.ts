@@ -62,6 +62,17 @@ describe('a node that joins while a host is absent', () => {
       assert.equal(await outcomeAt(admin), 1)
     })
 
+  it('learns of the host from the only other node, which was alone when it saw the failure', async () => {
+    await start()
+    assert.equal(await outcomeAt(await host(2)), 3)
+    isolate(ABSENT)
+    await mesh.run(mesh.nodes[0]!.stop({ drain: false }))
+    await mesh.advance(15_000)
+    const admin = await join(0)
+    await mesh.advance(10_000)
+    assert.equal(await outcomeAt(admin), 'ERR_NO_RESPONDERS')
+  })
+
   it('waits for the host in a send to all, a gather and a single send', async () => {
     await start()
     await host(ABSENT, 'only')
