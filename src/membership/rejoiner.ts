@@ -36,7 +36,7 @@ interface Components {
   readonly clock: Clock
   readonly rng: RandomSource
   readonly store: Store
-  /** Stored and forgotten together with the peers. */
+  /** Stored together with the peers. */
   readonly holders: HolderStore
   emit(event: PeersForgottenEvent): void
 }
@@ -66,7 +66,8 @@ export class Rejoiner {
     const addresses = file === '' ? bootstrap : await bootstrapFile(file)().catch(() => [])
     const origin = { restore, file, seeds: seedsOf(addresses, host.peer, host.addresses()) }
     const memory = new PeerMemory(stored, origin, store.id)
-    if (stored !== undefined && memory.discarded === undefined) await holders.load()
+    // The stored maps and limits outlast a change of the bootstrap peers, so the records of their other copies must too.
+    if (stored !== undefined && memory.discarded !== 'restored') await holders.load()
     if (this.#dials.signal.aborted) return
     this.#memory = memory
     this.#announce(memory.tag, memory.discarded)

@@ -53,6 +53,15 @@ describe('a stored map whose only holder is away', () => {
     assert.equal((await ready(mesh, 2)).size, 0)
   })
 
+  it('is remembered by a seed that restarts with bootstrap peers', async () => {
+    await using mesh = await createMesh({ nodes: 3, disks: true })
+    await mesh.nodes[2]!.stop()
+    ;(await ready(mesh, 1)).set('model', 'large')
+    for (const i of [1, 0]) await mesh.nodes[i]!.stop()
+    for (const i of [0, 2]) await mesh.restart(i)
+    await assert.rejects(ready(mesh, 0), AWAY)
+  })
+
   it('is served by a replica in memory, and awaited once that has ended', async () => {
     await using mesh = await storingMesh()
     const first = await ready(mesh, 0, IN_MEMORY)
