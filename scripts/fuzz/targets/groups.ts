@@ -116,7 +116,7 @@ const rumours: readonly GossipMessage[] = [
   { kind: 'compare', sum: 12 },
   { kind: 'digest', reply: true, stopping: false, lives: [{ origin: 'peer', life: 7, heard: [1, 3] }] },
   { kind: 'packet', packet: openPacket(packet('short')), hops: 2, age: 12 },
-  { kind: 'map-compare', map: 'flags', sum: 4, version: 9, progress: 6 },
+  { kind: 'map-compare', map: 'flags', sum: 4, version: 9 },
   {
     kind: 'map-digest',
     map: 'flags',
@@ -136,7 +136,6 @@ const rumours: readonly GossipMessage[] = [
     version: 9,
     ready: true,
     changedAt: 5,
-    progress: 6,
     extent: 'whole',
     floor: 2,
     seen,
