@@ -115,6 +115,22 @@ describe('a subscription as the source of a pipeline', () => {
       await again.return(undefined)
     })
 
+  it('is refused if a generator starts to collect only after some messages', async () => {
+    const node = mesh.nodes[1]!
+    const agent = await node.agent('indexer')
+    const subscription = agent.subscribe('docs', { delivery: 'at-least-once' })
+    await subscription.ready
+    const pipeline = await node.pipeline('p', { stages: [STAGE] })
+    async function* source(): AsyncGenerator<unknown> {
+      for await (const item of dataOf(subscription)) if ((item as number) < 3) yield item
+    }
+    for (const item of numbers(6)) await agent.publish('docs', item)
+    await assert.rejects(collect(pipeline.process(source())), { code: 'ERR_CONFIG' })
+    const again = dataOf(subscription)
+    assert.deepEqual([done, (await again.next()).value], [numbers(3), 3])
+    await again.return(undefined)
+  })
+
   it('does not refuse a loop that the source has only started', async () => {
     const node = mesh.nodes[1]!
     const agent = await node.agent('indexer')
