@@ -5,6 +5,7 @@
 
 import type { Agent, MeshError, Receiver } from '../../../../../src/index.ts'
 import { Violation } from '../../../violation.ts'
+import { SPREAD_MS } from '../contacts.ts'
 import type { Process } from '../process.ts'
 import { badItem, type Pattern, type Program } from '../program.ts'
 
@@ -16,6 +17,10 @@ interface Delayed {
   state: 'scheduled' | 'cancelling' | 'cancelled'
   /** The rejection of `receipt.settled`. */
   error?: MeshError
+  /** Whether a running host of the agent has been in contact with the sender since the due time. */
+  hadHost?: boolean
+  /** Whether the sender had a dead letter of it when it failed. */
+  isKept?: boolean
 }
 
 export class Messages implements Pattern {
@@ -64,6 +69,18 @@ export class Messages implements Pattern {
     const message: Delayed = { id, messageId: result.value.id, sender, dueAt, state: 'scheduled' }
     this.#delayed.push(message)
     await result.value.settled.catch((error: MeshError) => (message.error = error))
+    if (message.error?.code !== 'ERR_NO_RESPONDERS') return
+    const letters = await Array.fromAsync(sender.node.deadLetters.list())
+    message.isKept = letters.some((letter) => letter.id === message.messageId)
+  }
+
+  sample(): void {
+    const { contacts, processes, now } = this.#program
+    const hosts = processes.filter(({ host, isActive }) => isActive && this.#hosts.includes(host))
+    for (const message of this.#delayed) {
+      if (message.hadHost || message.error !== undefined || now < message.dueAt) continue
+      message.hadHost = hosts.some((host) => contacts.areTogether(message.sender, host, SPREAD_MS))
+    }
   }
 
   /** A message can also be cancelled by the next process on the same disk. */
@@ -83,14 +100,15 @@ export class Messages implements Pattern {
   *missing(): Iterable<Violation> {
     const program = this.#program
     const lost = new Map<Process, number>()
-    for (const { id, sender, dueAt, state, error } of this.#delayed) {
+    for (const message of this.#delayed) {
+      const { id, sender, dueAt, state, error } = message
       const handledAt = this.#handled.get(id)
       const details = { id, sender: sender.name, dueAt, handledAt, error: error?.code }
       if (handledAt !== undefined) {
         program.must(state !== 'cancelled', 'a cancelled message is not handled', details)
         // Wall clocks count whole ms.
         program.must(handledAt >= dueAt - 1, 'a delayed message waits for its due time', details)
-      } else if (state === 'scheduled' && !this.#hasExpired(dueAt, error)) {
+      } else if (state === 'scheduled' && !this.#hasExpired(message)) {
         lost.set(sender, (lost.get(sender) ?? 0) + 1)
         if (
           !program.excuse(
@@ -103,11 +121,12 @@ export class Messages implements Pattern {
     }
   }
 
-  /** Whether the receipt reported a failure after a minute in which a host slept. */
-  #hasExpired(dueAt: number, error: MeshError | undefined): boolean {
+  /** Whether the receipt reported a failure after a minute in which a host slept, or in which none ran. */
+  #hasExpired({ dueAt, error, hadHost, isKept }: Delayed): boolean {
     const hasFailed = error !== undefined && error.code !== 'ERR_STOPPED'
     const isAway = (process: Process): boolean =>
       process.sleeps.some(({ from, to }) => to > dueAt && to - from > 40_000)
-    return this.#program.excuse('long-absence', hasFailed && this.#program.processes.some(isAway))
+    const hadNoHost = !hadHost && isKept === true
+    return this.#program.excuse('long-absence', hasFailed && (hadNoHost || this.#program.processes.some(isAway)))
   }
 }
