@@ -80,6 +80,7 @@ export class GossipDriver implements LinkHandler {
       ...components,
       living: (life) => ({
         bytes: this.#machine.bytesOf(host.peer, life),
+        total: this.#machine.bytes,
         oldest: this.#machine.oldestOf(host.peer, life)
       }),
       sealed: (packet) => this.#sealed(packet)

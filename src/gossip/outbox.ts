@@ -4,10 +4,13 @@ import { MeshError } from '../../protocols/errors.ts'
 import { LIVES, MAX_BATCH_BYTES } from '../../protocols/gossip/constants.ts'
 import type { SealedPacket } from '../../protocols/gossip/messages.ts'
 import { BatchWriter, packetToSign, sealPacket, signatureInput } from '../../protocols/gossip/packet.ts'
+import { fitsShare } from '../base/core/flow/fair-share.ts'
 import type { Clock, Host, RandomSource } from '../base/ports.ts'
 
 /** Limit on this node's queued and unexpired rumours, since every node stores them. */
 const MAX_OWN_BYTES = 16 * 2 ** 20
+/** Limit on the rumours of all nodes. With its reserve it stays below the size at which a store evicts unexpired ones. */
+const MAX_TOTAL_BYTES = 48 * 2 ** 20
 /** The most that a topic and its length prefixes add to a batch. */
 const FRAMING_BYTES = 1_024
 
@@ -15,8 +18,8 @@ export interface RumourOutboxComponents {
   host: Pick<Host, 'peer' | 'sign'>
   clock: Clock
   rng: RandomSource
-  /** The size and lowest number of this incarnation's unexpired packets. */
-  living(life: number): { bytes: number; oldest: number | undefined }
+  /** The size and lowest number of this incarnation's unexpired packets, and the size of those of all nodes. */
+  living(life: number): { bytes: number; oldest: number | undefined; total: number }
   /** Broadcasts a signed packet. */
   sealed(packet: SealedPacket): Promise<void>
 }
@@ -62,8 +65,13 @@ export class RumourOutbox {
 
   /** Resolves with the rumour's packet once that is passed to the broadcast. Throws `ERR_QUEUE_FULL`. */
   spread(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<SealedPacket> {
-    if (this.#c.living(this.life).bytes + this.#waiting > MAX_OWN_BYTES) {
+    const { bytes, total } = this.#c.living(this.life)
+    if (bytes + this.#waiting > MAX_OWN_BYTES) {
       const text = `This node has over ${MAX_OWN_BYTES} bytes of unexpired rumours. Use a shorter ttl.`
+      throw new MeshError('ERR_QUEUE_FULL', text)
+    }
+    if (!fitsShare(MAX_TOTAL_BYTES, total + this.#waiting, bytes + this.#waiting, message.length)) {
+      const text = `The mesh has over ${MAX_TOTAL_BYTES} bytes of unexpired rumours. Use a shorter ttl.`
       throw new MeshError('ERR_QUEUE_FULL', text)
     }
     const draft = this.#draftFor(message.length + FRAMING_BYTES, ttl, fanout)

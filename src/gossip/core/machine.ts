@@ -107,6 +107,11 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.unexpired(now)
   }
 
+  /** The size of all stored packets. */
+  get bytes(): number {
+    return this.#rumours.bytes
+  }
+
   bytesOf(origin: string, life: number): number {
     return this.#rumours.bytesOf(origin, life)
   }

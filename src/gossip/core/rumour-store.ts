@@ -63,6 +63,10 @@ export class RumourStore {
     this.#lingerMs = lingering
   }
 
+  get bytes(): number {
+    return this.#bytes
+  }
+
   heard({ origin, life, number }: Packet): boolean {
     return this.#origins.get(keyOf(origin, life))?.heard.has(number) ?? false
   }
