@@ -390,24 +390,29 @@ export class Discovery {
     return typeof value === 'string' ? value : undefined
   }
 
-  /** The providers of a directory key that are outside the view. `isCut` is true if there may be more. */
-  async #providers(key: string): Promise<{ peers: string[]; isCut: boolean }> {
+  /** The providers of a directory key that are outside the view. `found` also counts those in the view. */
+  async #providers(key: string): Promise<{ peers: string[]; found: number; isTimedOut: boolean }> {
     const { host, membership } = this.#components
     const peers: string[] = []
     let found = 0
-    await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
+    const isTimedOut = await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
       found++
       if (membership.member(peer) !== undefined) return
       host.learn(peer, addresses)
       peers.push(peer)
     })
-    return { peers, isCut: found >= MAX_LOCATIONS }
+    return { peers, found, isTimedOut }
   }
 
-  /** Some hosts of a named agent are enough to describe it. Any other key may have further agents, so it throws `ERR_LIMIT`. */
+  /** Some hosts of a named agent are enough to describe it. Any other lookup must be complete. Throws `ERR_TIMEOUT` or `ERR_LIMIT`. */
   async #allProviders(key: string, { names }: Query): Promise<string[]> {
-    const { peers, isCut } = await this.#providers(key)
-    if (!isCut || names?.includes(key)) return peers
+    const { peers, found, isTimedOut } = await this.#providers(key)
+    if (found > 0 && names?.includes(key)) return peers
+    if (isTimedOut) {
+      const message = `\`discover()\` timed out after ${LOOKUP_TIMEOUT_MS} ms while it looked up the hosts outside this node's view. Retry later.`
+      throw new MeshError('ERR_TIMEOUT', message)
+    }
+    if (found < MAX_LOCATIONS) return peers
     const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. Ask for exact names, or raise limits.members.`
     throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.members' } })
   }

@@ -1,13 +1,13 @@
 import type { Clock } from '../base/ports.ts'
 import type { Directory, Location } from './types.ts'
 
-/** Calls `visit` for each host of a name, until it returns true or `timeout` ms have passed. Never rejects. */
+/** Calls `visit` for each host of a name, until it returns true or `timeout` ms have passed. Resolves with true after a timeout, and never rejects. */
 export async function visitHosts(
   { directory, clock }: { directory: Pick<Directory, 'find'>; clock: Clock },
   name: string,
   timeout: number,
   visit: (location: Location) => unknown
-): Promise<void> {
+): Promise<boolean> {
   const deadline = new AbortController()
   const timer = clock.after(timeout, () => deadline.abort())
   try {
@@ -16,4 +16,5 @@ export async function visitHosts(
     // A lookup that is cut short still contributes the hosts found so far.
   }
   timer.cancel()
+  return deadline.signal.aborted
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { z } from 'zod'
 import { lastKnown } from '../../src/contracts/last-known.ts'
+import { ProviderLookup } from '../../src/directory/provider-lookup.ts'
 import { type AgentDescription, createNode, defineAgent } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { until } from '../kit/until.ts'
@@ -75,6 +77,22 @@ describe('discovery', () => {
     await mesh.advance(1_000)
     mesh.resume(0)
     assert.deepEqual(summary(await listing), ['greeter x1 greet,reset'])
+  })
+
+  it('fails if a lookup outside a partial view times out', async () => {
+    const limits = { members: 2, fullMesh: 2 }
+    await using mesh = await createMesh({ nodes: Array.from({ length: 6 }, () => ({ limits })) })
+    const { find } = ProviderLookup.prototype
+    ProviderLookup.prototype.find = async function* (_name, { signal }) {
+      await once(signal!, 'abort')
+      yield* []
+    }
+    try {
+      for (const query of [{ tag: 'demo' }, { name: 'greeter' }])
+        await assert.rejects(mesh.nodes[0]!.discover(query), { code: 'ERR_TIMEOUT', message: /outside/ })
+    } finally {
+      ProviderLookup.prototype.find = find
+    }
   })
 
   it('refuses a query that a lookup outside a partial view cannot complete [slow]', async () => {
