@@ -297,7 +297,7 @@ export class Discovery {
     const { query, details, acceptsLastKnown, missing } = search
     const { host, membership } = this.#components
     const outside = membership.crowded
-      ? await Promise.all(lookupKeys(query).map((key) => this.#allProviders(key, query)))
+      ? await Promise.all(lookupKeys(query).map((key) => this.#allProviders(key, search)))
       : []
     const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
     const answers = await this.#answersOf(peers, async (peer) => {
@@ -404,16 +404,19 @@ export class Discovery {
     return { peers, found, isTimedOut }
   }
 
-  /** Some hosts of a named agent are enough to describe it. Any other lookup must be complete. Throws `ERR_TIMEOUT` or `ERR_LIMIT`. */
-  async #allProviders(key: string, { names }: Query): Promise<string[]> {
+  /**
+   * A gateway lists no instances, so some hosts of a named agent are enough for it. Any other lookup must be complete.
+   * Throws `ERR_TIMEOUT` or `ERR_LIMIT`.
+   */
+  async #allProviders(key: string, { query, acceptsLastKnown }: Search): Promise<string[]> {
     const { peers, found, isTimedOut } = await this.#providers(key)
-    if (found > 0 && names?.includes(key)) return peers
+    if (found > 0 && acceptsLastKnown && query.names?.includes(key)) return peers
     if (isTimedOut) {
       const message = `\`discover()\` timed out after ${LOOKUP_TIMEOUT_MS} ms while it looked up the hosts outside this node's view. Retry later.`
       throw new MeshError('ERR_TIMEOUT', message)
     }
     if (found < MAX_LOCATIONS) return peers
-    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. Ask for exact names, or raise limits.members.`
+    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. Narrow the query, or raise limits.members.`
     throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.members' } })
   }
 

@@ -100,8 +100,9 @@ describe('discovery', () => {
     await using mesh = await createMesh({ nodes: Array.from({ length: 24 }, () => ({ limits })), ready: false })
     await mesh.advance(10_000)
     for (const node of mesh.nodes.slice(1)) await node.agent(greeter, { handle })
-    await assert.rejects(mesh.nodes[0]!.discover({ tag: 'demo' }), { code: 'ERR_LIMIT', message: /exact names/ })
-    assert.equal((await mesh.nodes[0]!.discover({ name: 'greeter' })).length, 1)
+    for (const query of [{ tag: 'demo' }, { name: 'greeter' }])
+      await assert.rejects(mesh.nodes[0]!.discover(query), { code: 'ERR_LIMIT', message: /limits\.members/ })
+    assert.equal((await mesh.nodes[0]!.discover(lastKnown({ name: 'greeter' }))).length, 1)
   })
 
   it("shows only what the host's current rules allow the caller", async () => {
