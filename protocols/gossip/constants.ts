@@ -25,6 +25,9 @@ export const LIVES = 2 ** 48
 export const MAX_LIVES = 4_096
 /** Maximum received ranges per incarnation. Beyond it, the oldest gap is abandoned. */
 export const MAX_RANGES = 1_024
+/** Maximum topics of evicted rumours in a digest. Beyond it, `ANY_TOPIC` replaces them. */
+export const MAX_EVICTED_TOPICS = 64
+export const ANY_TOPIC = ''
 
 /** Topic prefix for map changes, followed by the map's name. No user topic can contain it. */
 export const MAP_TOPIC = '>'

@@ -1,9 +1,11 @@
 /** Messages of the gossip protocol. */
 
 import * as f from '../envelope/control/fields.ts'
+import { MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
 import {
   BUCKETS,
   LIVES,
+  MAX_EVICTED_TOPICS,
   MAX_GAPS,
   MAX_LIVES,
   MAX_MAP_NAME_BYTES,
@@ -46,6 +48,11 @@ const LIFE_DIGEST = f.struct({ origin: f.text(MAX_PEER_BYTES), life: f.integer(0
 
 /** The numbers of the packets received from one incarnation, including expired ones. */
 export type LifeDigest = f.Infer<typeof LIFE_DIGEST>
+
+const EVICTION = f.tuple(f.text(MAX_TOPIC_BYTES), f.count)
+
+/** A topic, and the wall-clock ms at which the last of its evicted rumours expires. */
+export type Eviction = f.Infer<typeof EVICTION>
 
 /** A forwarded packet. `hops` and `age` are not signed. */
 export interface Relayed {
@@ -98,7 +105,8 @@ export const FRAMES = {
     reply: f.flag,
     /** The sender is about to leave, so no rumour is safe with it. */
     stopping: f.flag,
-    lives: f.array(LIFE_DIGEST, MAX_LIVES)
+    lives: f.array(LIFE_DIGEST, MAX_LIVES),
+    evicted: f.list(EVICTION, MAX_EVICTED_TOPICS)
   }),
   /** `version` asks for a confirmation unless it is 0. */
   'map-compare': f.struct({ map: MAP_NAME, sum: f.count, version: f.count }),

@@ -1,3 +1,4 @@
+import type { MeshError } from '../../protocols/errors.ts'
 import { PendingReads } from './pending-reads.ts'
 
 /**
@@ -19,8 +20,8 @@ export abstract class QueuedIterator<T> implements AsyncIterableIterator<T> {
     return this.#reads.length > 0
   }
 
-  /** Answers the oldest pending read. */
-  protected deliver(value: T): void {
+  /** Answers the oldest pending read, or fails it. */
+  protected deliver(value: T | MeshError): void {
     this.#reads.answer(value)
   }
 

@@ -98,7 +98,8 @@ export function gossipOf(components: GossipComponents): Gossip {
       refuseUnknown(unknown, 'listen')
       const rumours = driver.listen(pattern, queueLimitsOf({ maxQueue }, LISTENER_LIMITS), signal)
       readers.add(peer, pattern)
-      return new UnsealedRumours(rumours, unsealing, peer, () => readers.remove(peer, pattern))
+      void rumours.closed.then(() => readers.remove(peer, pattern))
+      return new UnsealedRumours(rumours, unsealing, peer)
     },
     map: map as Gossip['map']
   }

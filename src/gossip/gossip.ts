@@ -72,7 +72,7 @@ export class GossipDriver implements LinkHandler {
     this.#c = components
     this.#sender = new GossipSender(components)
     this.#coalescer = new Coalescer(clock)
-    this.#machine = new GossipMachine(options, () => rng.random(), countRumours)
+    this.#machine = new GossipMachine(options, () => rng.random(), { topicsOf, wallTime: () => clock.now() })
     this.#listeners = new Listeners({ ...components, coalescer: this.#coalescer })
     const refused = (peer: string, reason: RefusalReason): void => this.#refused(peer, reason)
     this.#arrivals = new RumourValidator({ ...components, refused, heard: (packet) => this.#machine.heard(packet) })
@@ -265,6 +265,7 @@ export class GossipDriver implements LinkHandler {
   #perform(effect: GossipEffect): void {
     if (effect.kind === 'deliver') this.#deliver(effect.packet, effect.hops)
     else if (effect.kind === 'wake') this.#wake(effect.after)
+    else if (effect.kind === 'gap') this.#listeners.evicted(effect.evicted)
     else if (effect.kind === 'forgotten') {
       const emit = (packets: number): void => this.#c.emit({ kind: 'gossip-forgotten', packets })
       for (let i = 0; i < effect.packets; i++) this.#coalescer.note('forgotten', 0, emit)
@@ -347,14 +348,14 @@ function stopped(): MeshError {
 }
 
 /** Leaves out the changes of maps, which have their own hand-over. */
-function countRumours(packet: SealedPacket): number {
-  let count = 0
+function topicsOf(packet: SealedPacket): string[] {
+  const topics: string[] = []
   try {
-    readRumours(packet, (topic) => void (count += Number(!topic.startsWith(MAP_TOPIC))))
+    readRumours(packet, (topic) => void topics.push(topic))
   } catch {
     // The delivery of a malformed packet has already reported it.
   }
-  return count
+  return topics.filter((topic) => !topic.startsWith(MAP_TOPIC))
 }
 
 /** The name that access rules match: the topic, or the map's name for map changes. */

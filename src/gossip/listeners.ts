@@ -1,4 +1,6 @@
 import { MeshError } from '../../protocols/errors.ts'
+import { ANY_TOPIC } from '../../protocols/gossip/constants.ts'
+import type { Eviction } from '../../protocols/gossip/messages.ts'
 import { PatternTrie } from '../base/core/collections/pattern-trie.ts'
 import { BoundedQueue } from '../base/core/flow/bounded-queue.ts'
 import type { QueueLimits } from '../base/core/flow/watermarks.ts'
@@ -41,6 +43,14 @@ export class Listeners {
     }
   }
 
+  evicted(evictions: readonly Eviction[]): void {
+    for (const [topic, until] of evictions) {
+      for (const listeners of topic === ANY_TOPIC ? this.#patterns.values() : this.#patterns.match(topic, [])) {
+        for (const listener of listeners) listener.evicted(until)
+      }
+    }
+  }
+
   stop(): void {
     for (const listeners of [...this.#patterns.values()]) for (const listener of [...listeners]) listener.close()
   }
@@ -64,14 +74,20 @@ interface RumourListenerComponents {
 
 /**
  * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. If that overflows,
- * it yields the queued rumours, throws `ERR_GAP` and closes. Invariant: reads are pending only while nothing is available.
+ * it yields the queued rumours, throws `ERR_GAP` and closes. After an eviction it throws `ERR_GAP` once it has nothing to
+ * yield, and stays open. Invariant: reads are pending only while nothing is available.
  */
 export class RumourListener extends QueuedIterator<Rumour> {
   readonly pattern: string
+  readonly #closed = Promise.withResolvers<void>()
+  readonly closed: Promise<void> = this.#closed.promise
   #before: Iterator<ReceivedRumour>
   readonly #queue: BoundedQueue<ReceivedRumour>
   readonly #components: RumourListenerComponents
   #overflow: MeshError | undefined
+  /** When the last evicted rumour that it knows of expires, in ms since the Unix epoch. */
+  #evictedUntil = 0
+  #eviction: MeshError | undefined
 
   constructor(
     pattern: string,
@@ -95,6 +111,18 @@ export class RumourListener extends QueuedIterator<Rumour> {
     if (rumour !== undefined) this.deliver(rumour)
   }
 
+  evicted(until: number): void {
+    if (until <= this.#evictedUntil) return
+    this.#evictedUntil = until
+    const { pattern } = this
+    const problem = `The listener for "${pattern}" may miss rumours, because the mesh had too many and has evicted some.`
+    const error = new MeshError('ERR_GAP', `${problem} Use a shorter ttl. Loop over the same listener to continue.`, {
+      details: { pattern, until }
+    })
+    if (this.hasReader) this.deliver(error)
+    else this.#eviction = error
+  }
+
   #overflowed(): void {
     const { pattern } = this
     const problem = `The listener for "${pattern}" fell more than ${this.#queue.length} rumours behind, and has missed the later ones.`
@@ -105,16 +133,18 @@ export class RumourListener extends QueuedIterator<Rumour> {
   }
 
   override next(): Promise<IteratorResult<Rumour>> {
-    const overflow = this.#overflow
-    if (overflow === undefined) return super.next()
+    const gap = this.#overflow ?? this.#eviction
+    if (gap === undefined) return super.next()
     const value = this.take()
     if (value !== undefined) return Promise.resolve({ done: false, value })
-    this.close()
-    return Promise.reject(overflow)
+    this.#eviction = undefined
+    if (gap === this.#overflow) this.close()
+    return Promise.reject(gap)
   }
 
   protected discard(): void {
     this.#overflow = undefined
+    this.#eviction = undefined
     this.#before = [].values()
     this.#queue.clear()
   }
@@ -123,6 +153,7 @@ export class RumourListener extends QueuedIterator<Rumour> {
     // A closed listener yields nothing more, not even buffered rumours.
     this.discard()
     this.#components.left(this)
+    this.#closed.resolve()
   }
 
   protected take(): Rumour | undefined {

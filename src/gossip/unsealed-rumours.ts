@@ -12,23 +12,17 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
   readonly #rumours: AsyncIterableIterator<Rumour>
   readonly #unsealing: Unsealer
   readonly #reader: string
-  #ended: (() => void) | undefined
 
-  /** `ended` is called once. */
-  constructor(rumours: AsyncIterableIterator<Rumour>, unsealing: Unsealer, reader: string, ended: () => void) {
+  constructor(rumours: AsyncIterableIterator<Rumour>, unsealing: Unsealer, reader: string) {
     this.#rumours = rumours
     this.#unsealing = unsealing
     this.#reader = reader
-    this.#ended = ended
   }
 
   async next(): Promise<IteratorResult<Rumour>> {
     for (;;) {
-      const result = await this.#rumours.next().catch((error: unknown) => {
-        this.#end(undefined)
-        throw error
-      })
-      if (result.done === true) return this.#end(result)
+      const result = await this.#rumours.next()
+      if (result.done === true) return result
       const { message, origin } = result.value
       if (!this.#unsealing.concerns(message)) return result
       const author = { peer: origin, agent: origin }
@@ -38,18 +32,12 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
     }
   }
 
-  async return(): Promise<IteratorResult<Rumour>> {
-    return this.#end(await this.#rumours.return!())
+  return(): Promise<IteratorResult<Rumour>> {
+    return this.#rumours.return!()
   }
 
   [Symbol.asyncIterator](): this {
     return this
-  }
-
-  #end<T>(result: T): T {
-    this.#ended?.()
-    this.#ended = undefined
-    return result
   }
 }
 

@@ -22,4 +22,35 @@ describe('the rumours of a mesh at its size limit', () => {
     }
     assert.equal(heard, accepted)
   })
+
+  it('fail the listeners of an evicted topic after a partition, also on a late node [slow]', async () => {
+    await using mesh = await createMesh({ nodes: 7 })
+    const ttl = 600_000
+    mesh.crash(6)
+    mesh.partition([0, 1, 2], [3, 4, 5])
+    for (const node of mesh.nodes.slice(0, 6)) {
+      for (let i = 0; i < 200; i++) await node.gossip.spread('noise', randomBytes(60_000), { ttl })
+    }
+    mesh.heal()
+    await mesh.advance(120_000)
+    const { gossip } = await mesh.restart(6)
+    const [noise, quiet] = [gossip.listen('noise'), gossip.listen('quiet')]
+    const heard: unknown[] = []
+    const read = async (rumours: typeof noise): Promise<void> => {
+      for await (const { message } of rumours) if (typeof message.data === 'string') heard.push(message.data)
+    }
+    const reading = [read(quiet)]
+    await assert.rejects(read(noise), { code: 'ERR_GAP', message: /evicted/ })
+    await mesh.advance(120_000)
+    await assert.rejects(read(gossip.listen('*')), { code: 'ERR_GAP' })
+
+    await mesh.advance(ttl)
+    reading.push(read(gossip.listen('*')))
+    await mesh.advance(2_000)
+    await mesh.nodes[0]!.gossip.spread('quiet', 'quiet')
+    await mesh.advance(2_000)
+    await mesh.nodes[6]!.stop()
+    await Promise.all(reading)
+    assert.deepEqual(heard, ['quiet', 'quiet'])
+  })
 })

@@ -114,7 +114,13 @@ function packet(text: string): Uint8Array {
 
 const rumours: readonly GossipMessage[] = [
   { kind: 'compare', sum: 12 },
-  { kind: 'digest', reply: true, stopping: false, lives: [{ origin: 'peer', life: 7, heard: [1, 3] }] },
+  {
+    kind: 'digest',
+    reply: true,
+    stopping: false,
+    lives: [{ origin: 'peer', life: 7, heard: [1, 3] }],
+    evicted: [['config.changed', 9]]
+  },
   { kind: 'packet', packet: openPacket(packet('short')), hops: 2, age: 12 },
   { kind: 'map-compare', map: 'flags', sum: 4, version: 9 },
   {

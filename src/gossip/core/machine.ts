@@ -1,8 +1,10 @@
 /** State machine that repairs the rumour broadcast with rounds of anti-entropy. */
 
-import type { Digest, Packet, RumourMessage, SealedPacket } from '../../../protocols/gossip/messages.ts'
+import type { Digest, Eviction, Packet, RumourMessage, SealedPacket } from '../../../protocols/gossip/messages.ts'
+import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import { pick } from '../../base/core/pick.ts'
+import { EvictedTopics } from './evicted-topics.ts'
 import { DEFAULT_GOSSIP_OPTIONS, type GossipOptions } from './options.ts'
 import { type LiveRumour, RumourStore } from './rumour-store.ts'
 
@@ -30,6 +32,15 @@ export type GossipEffect =
   | { kind: 'wake'; after: number }
   /** Packets were evicted before they expired. */
   | { kind: 'forgotten'; packets: number }
+  /** Listeners may miss rumours of these topics. Emitted in each round until the evicted rumours have expired. */
+  | { kind: 'gap'; evicted: readonly Eviction[] }
+
+export interface GossipEnvironment {
+  /** The topic of each rumour in the packet that matters to listeners. */
+  topicsOf(packet: SealedPacket): readonly string[]
+  /** In ms since the Unix epoch. */
+  wallTime(): number
+}
 
 /**
  * Push-pull anti-entropy (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987).
@@ -42,12 +53,15 @@ export type GossipEffect =
  * A stopping node sends its digest instead of a fingerprint, so that the peer always answers with its own. That
  * digest either confirms the packets or fetches them. The digest of a stopping peer confirms nothing, because that peer
  * may already have finished its own hand-over. Its receiver becomes responsible for handing the rumours on.
+ *
+ * A node that lacks an evicted packet cannot fetch it. Fingerprints and digests therefore include the topics of evicted rumours.
  */
 export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #options: GossipOptions
   readonly #random: Random
   readonly #rumours: RumourStore
-  readonly #rumoursIn: (packet: SealedPacket) => number
+  readonly #evicted = new EvictedTopics()
+  readonly #environment: GossipEnvironment
   #now = 0
   #sink: Sink<GossipEffect> = []
   /** The minimum number of peers in the next round. */
@@ -58,9 +72,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   /** Set once the node is stopping: the peers whose latest digest had every unexpired packet, and whether they stop too. */
   #heirs: Map<string, boolean> | undefined
 
-  /** `rumoursIn` counts the rumours of a packet that matter to listeners. */
-  constructor(options: Partial<GossipOptions>, random: Random, rumoursIn: (packet: SealedPacket) => number = () => 1) {
-    this.#rumoursIn = rumoursIn
+  constructor(options: Partial<GossipOptions>, random: Random, environment: GossipEnvironment) {
+    this.#environment = environment
     this.#options = { ...DEFAULT_GOSSIP_OPTIONS, ...options }
     this.#random = random
     this.#rumours = new RumourStore(this.#options.maxBytes, 3 * this.#options.interval)
@@ -145,16 +158,36 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     const restsUntil = audience === 'all' ? this.#now + interval / 2 : this.#now
     const live = { packet, hops, until, repairAfter: restsUntil, keeper: undefined, accepted }
     const forgotten = this.#rumours.add(live, this.#now)
-    if (forgotten > 0) this.#sink.push({ kind: 'forgotten', packets: forgotten })
+    if (forgotten.length > 0) this.#noteEvicted(forgotten)
     this.#sink.push({ kind: 'deliver', packet, hops })
     this.#fanout = Math.max(this.#fanout, packet.fanout)
     this.#wake(audience === 'all' ? interval : interval / 10)
   }
 
+  #noteEvicted(forgotten: readonly LiveRumour[]): void {
+    const { topicsOf, wallTime } = this.#environment
+    const evictions = forgotten.flatMap(({ packet }) =>
+      topicsOf(packet).map((topic): Eviction => [topic, packet.time + packet.ttl])
+    )
+    this.#evicted.add(evictions, wallTime())
+    this.#sink.push({ kind: 'forgotten', packets: forgotten.length })
+  }
+
+  #evictions(): Eviction[] {
+    return this.#evicted.unexpired(this.#environment.wallTime())
+  }
+
+  #sum(): number {
+    return this.#evictions().reduce(
+      (sum, eviction) => withMember(sum, fingerprint(eviction.join(' '))),
+      this.#rumours.sum(this.#now)
+    )
+  }
+
   #receive(from: string, message: RumourMessage): void {
     switch (message.kind) {
       case 'compare':
-        if (message.sum === this.#rumours.sum(this.#now)) this.#rumours.confirmAll(from, this.#now)
+        if (message.sum === this.#sum()) this.#rumours.confirmAll(from, this.#now)
         else this.#askBack(from)
         break
       case 'digest':
@@ -178,13 +211,16 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     this.#sink.push({
       kind: 'send',
       to,
-      message: { kind: 'digest', reply, stopping: this.#heirs !== undefined, lives }
+      message: { kind: 'digest', reply, stopping: this.#heirs !== undefined, lives, evicted: this.#evictions() }
     })
   }
 
   #answer(to: string, digest: Digest): void {
     const isStopping = this.#heirs !== undefined
-    if (digest.stopping && !isStopping) this.#rumours.inherit(this.#rumoursIn, this.#now)
+    const { topicsOf, wallTime } = this.#environment
+    this.#evicted.add(digest.evicted, wallTime())
+    if (digest.evicted.length > 0) this.#wake(this.#options.interval)
+    if (digest.stopping && !isStopping) this.#rumours.inherit((packet) => topicsOf(packet).length, this.#now)
     // If the keeper of a packet stops, the other peers must confirm that packet again.
     if (digest.stopping && this.#rumours.forgetKeeper(to, this.#now)) this.#heirs?.clear()
     if (this.#rumours.confirm(to, digest, this.#now)) this.#heirs?.set(to, digest.stopping)
@@ -197,8 +233,10 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   #round(peers: readonly string[]): void {
     this.#roundAt = this.#now
     this.#rumours.expire(this.#now)
-    if (this.#fanout === 0 && this.#rumours.quiet(this.#now)) return
-    const sum = this.#rumours.sum(this.#now)
+    const evicted = this.#evictions()
+    if (evicted.length > 0) this.#sink.push({ kind: 'gap', evicted })
+    else if (this.#fanout === 0 && this.#rumours.quiet(this.#now)) return
+    const sum = this.#sum()
     for (const to of pick(peers, Math.max(1, this.#fanout), this.#random)) {
       if (this.#heirs !== undefined) this.#ask(to, true)
       else this.#sink.push({ kind: 'send', to, message: { kind: 'compare', sum } })

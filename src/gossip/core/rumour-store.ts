@@ -71,8 +71,8 @@ export class RumourStore {
     return this.#origins.get(keyOf(origin, life))?.heard.has(number) ?? false
   }
 
-  /** Stores a new packet. Returns the number of packets evicted for it. */
-  add(live: LiveRumour, now: number): number {
+  /** Stores a new packet. Returns the packets evicted for it. */
+  add(live: LiveRumour, now: number): LiveRumour[] {
     const { packet } = live
     const crowdedOut = this.#evictIncarnation(packet, now)
     const state = this.#stateOf(packet)
@@ -84,7 +84,7 @@ export class RumourStore {
     state.aliveAt = now
     state.bytes += sizeOf(live)
     this.#bytes += sizeOf(live)
-    return crowdedOut + this.#evictPackets()
+    return [...crowdedOut, ...this.#evictPackets()]
   }
 
   expire(now: number): void {
@@ -212,27 +212,26 @@ export class RumourStore {
 
   /**
    * Evicts an incarnation whose packets have all expired, or else the least recent one of the origin that has the most.
-   * Returns the number of packets evicted.
+   * Returns the evicted packets.
    */
-  #evictIncarnation({ origin, life }: Packet, now: number): number {
-    if (this.#origins.size < MAX_LIVES || this.#origins.has(keyOf(origin, life))) return 0
+  #evictIncarnation({ origin, life }: Packet, now: number): LiveRumour[] {
+    if (this.#origins.size < MAX_LIVES || this.#origins.has(keyOf(origin, life))) return []
     const idle = this.#origins.entries().find(([, state]) => !this.#isCompared(state, now))
     const largest = idle === undefined ? this.#largestOrigin(() => 1) : undefined
     const [key, state] = idle ?? this.#origins.entries().find(([, { origin }]) => origin === largest)!
     this.#origins.delete(key)
     this.#bytes -= state.bytes
-    return state.live.size
+    return [...state.live.values()]
   }
 
-  #evictPackets(): number {
-    let forgotten = 0
+  *#evictPackets(): Generator<LiveRumour> {
     while (this.#bytes > this.#maxBytes) {
       const largest = this.#largestOrigin(({ bytes }) => bytes)
       const state = this.#origins.values().find(({ origin, bytes }) => origin === largest && bytes > 0)!
-      this.#forget(state, state.live.values().next().value!)
-      forgotten++
+      const oldest = state.live.values().next().value!
+      this.#forget(state, oldest)
+      yield oldest
     }
-    return forgotten
   }
 
   /**

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { MAX_LIVES } from '../../../protocols/gossip/constants.ts'
-import type { SealedPacket } from '../../../protocols/gossip/messages.ts'
+import { ANY_TOPIC, MAX_EVICTED_TOPICS, MAX_LIVES } from '../../../protocols/gossip/constants.ts'
+import type { Eviction, SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { type GossipEffect, type GossipInput, GossipMachine } from '../../../src/gossip/core/machine.ts'
 import type { GossipOptions } from '../../../src/gossip/core/options.ts'
 import { seeded } from '../../base/core/seeded.ts'
@@ -8,6 +8,8 @@ import { seeded } from '../../base/core/seeded.ts'
 interface Member {
   machine: GossipMachine
   heard: { packet: SealedPacket; hops: number; at: number }[]
+  /** The evictions of its latest `gap` effect. */
+  evicted?: readonly Eviction[]
   /** The time of its next round. */
   due: number
 }
@@ -18,13 +20,14 @@ class Network {
   now = 0
   /** Counts of sent frames and packets by kind. */
   readonly sent: Record<string, number> = {}
+  readonly environment = { topicsOf: ({ origin }: SealedPacket) => [origin], wallTime: () => this.now }
   readonly #random = seeded(1)
   readonly #under: { at: number; to: number; input: GossipInput }[] = []
   #number = 0
 
   constructor(size: number, options: Partial<GossipOptions> = {}) {
     this.members = Array.from({ length: size }, () => ({
-      machine: new GossipMachine(options, this.#random),
+      machine: new GossipMachine(options, this.#random, this.environment),
       heard: [],
       due: Number.POSITIVE_INFINITY
     }))
@@ -46,6 +49,7 @@ class Network {
     member.machine.handle(input, this.now, effects)
     for (const effect of effects) {
       if (effect.kind === 'deliver') member.heard.push({ ...effect, at: this.now })
+      else if (effect.kind === 'gap') member.evicted = effect.evicted
       else if (effect.kind === 'wake') member.due = Math.min(member.due, this.now + effect.after)
       else if (effect.kind === 'send') {
         const { to, message } = effect
@@ -128,7 +132,7 @@ describe('gossip', () => {
     assert.deepEqual(network.sent, before)
     assert.deepEqual([...network.members[3]!.machine.unexpired(network.now)], [])
     // A node that was away for the whole TTL never gets it.
-    network.members[0]!.machine = new GossipMachine({}, seeded(2))
+    network.members[0]!.machine = new GossipMachine({}, seeded(2), network.environment)
     network.give(0, { kind: 'listen' })
     network.advance(5_000)
     assert.equal(network.members[0]!.heard.length, 1)
@@ -182,6 +186,23 @@ describe('gossip', () => {
     assert.equal(living.length + forgotten.reduce((a, b) => a + b, 0), 1_001)
     assert.ok(living.length * 1_000 <= 100_000 && living.length > 70)
     assert.ok(living.some(({ packet }) => packet.origin === 'quiet'))
+  })
+
+  it('tells every node of an evicted topic until its rumour expires, although the remaining packets end earlier', () => {
+    const network = new Network(5, { maxBytes: 10_000 })
+    network.spread(network.packet(6_000, 60_000))
+    network.spread(network.packet(6_000, 1))
+    network.advance(30_000)
+    for (const member of network.members) assert.deepEqual(member.evicted, [['origin', 60_000]])
+    network.advance(31_000)
+    for (const { due } of network.members) assert.equal(due, Number.POSITIVE_INFINITY)
+  })
+
+  it('reports every topic as evicted if there are too many for a digest', () => {
+    const network = new Network(2, { maxBytes: 10_000 })
+    for (let i = 0; i < MAX_EVICTED_TOPICS + 5; i++) network.spread({ ...network.packet(6_000), origin: `topic-${i}` })
+    network.advance(5_000)
+    for (const member of network.members) assert.deepEqual(member.evicted, [[ANY_TOPIC, 30_000]])
   })
 
   it("evicts the largest origin's incarnations at their limit", () => {
