@@ -1,12 +1,17 @@
-/** The membership entries that tell which node stores a gossip map or a rate limit. */
+/** The membership entries that tell which node stores a gossip map, a rate limit or an agent's local state. */
 
 import * as f from '../envelope/control/fields.ts'
 import { MAX_HEADS, MAX_LABEL_BYTES, MAX_PEER_BYTES } from './constants.ts'
 import type { CopySummary } from './messages.ts'
 
-/** Both prefixes are followed by the item, which is the key of the map's or the limit's own entry. */
+/** Both prefixes are followed by the item, such as the key of a map's or a limit's own entry. */
 export const STORED_PREFIX = 'stored/'
 export const ABSENT_PREFIX = 'absent/'
+
+/** The item of an agent's local state is this prefix and the agent's name. */
+export const AGENT_STATE_PREFIX = 'agent-state/'
+/** The agents whose state one node announces. Its other entries must have room for all its agents. */
+export const MAX_STORED_STATES = 1_000
 
 /** How long members remember a stored copy after its node has left or failed, at most, in ms. */
 export const MAX_ABSENCE_MS = 7 * 86_400_000

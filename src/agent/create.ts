@@ -7,6 +7,7 @@ import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import { lost } from '../delivery/sender/dead-letters/losses.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
+import type { StoredCopies } from '../membership/stored-copies.ts'
 import type { ReceiptLog } from '../messaging/outgoing/receipt.ts'
 import { PublicationFactory } from '../pubsub/common/publishing.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -101,7 +102,12 @@ type DerivedForNode = 'self' | 'invalidPublication' | 'publications' | 'sealer' 
 type AgentsComponents = Components &
   SealingServices &
   Omit<AgentManagerComponents, Derived> &
-  Omit<AgentNodeComponents, DerivedForNode> & { discovery: Discovery; keys: KeysDriver; sent: ReceiptLog }
+  Omit<AgentNodeComponents, DerivedForNode> & {
+    discovery: Discovery
+    keys: KeysDriver
+    sent: ReceiptLog
+    copies: StoredCopies
+  }
 
 interface AgentServices {
   agents: AgentManager

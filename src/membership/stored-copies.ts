@@ -1,4 +1,4 @@
-/** Tracks which node stores a gossip map or a rate limit, also while that node is absent. */
+/** Tracks which node stores a gossip map, a rate limit or an agent's local state, also while that node is absent. */
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { CopySummary } from '../../protocols/overlay/messages.ts'
@@ -19,8 +19,8 @@ import { isAnnouncer } from './announcers.ts'
 import type { Member, MembershipEvent } from './core/types.ts'
 import type { Membership } from './types.ts'
 
-/** Enough for all maps and limits of two nodes. Beyond it, the oldest item's records go. */
-const MAX_ABSENT = 4_000
+/** Enough for all items of two nodes. Beyond it, the oldest item's records go. */
+const MAX_ABSENT = 6_000
 
 export type HolderRecord = readonly [item: string, holder: CopyHolder]
 

@@ -297,6 +297,7 @@ export class Services {
     const hosting = createAgents(config, {
       ...deliveryTier,
       jobs: this.jobs,
+      copies,
       ...sealed,
       pubsub: this.pubsub,
       discovery: this.discovery,

@@ -24,7 +24,8 @@ describe('an agent with local state', () => {
     await counter.send('counter', 1)
     const other = await mesh.nodes[1]!.agent('counter', { receive: put })
     await assert.rejects(counter.send('counter', 1, { to: 'all' }), SPLIT)
-    assert.deepEqual(await totalsOf([counter, other]), [1, undefined])
+    assert.equal(await counter.state.get('total'), 1)
+    await assert.rejects(other.state.get('total'), /in the data folder of node/)
     await other.close()
     await mesh.advance(1_000)
     await counter.send('counter', 1)
@@ -170,20 +171,27 @@ describe('a commit to local state', () => {
     await ledger.send('ledger', 1, ONCE)
   })
 
-  test('counts neither a draining host nor an instance that only sends', async (mesh) => {
-    const slow: Receiver = (message, ctx) => mesh.sleep(3_000).then(() => put(message, ctx))
-    const sender = await mesh.nodes[0]!.agent('ledger')
-    await mesh.nodes[1]!.agent('ledger', { receive: slow })
-    const running = sender.send('ledger', 1, ONCE)
-    await mesh.advance(500)
-    const next = await mesh.nodes[2]!.agent('ledger', { receive: put })
-    const stopped = mesh.nodes[1]!.stop()
-    await mesh.advance(500)
-    await sender.send('ledger', 1, ONCE)
-    assert.equal(await next.state.get('total'), 1)
-    assert.equal((await running).attempts, 1)
-    await stopped
-  })
+  for (const commits of [false, true]) {
+    const title = commits
+      ? 'is refused on a draining host whose successor has stored the first state'
+      : 'counts neither a draining host nor an instance that only sends'
+    test(title, async (mesh) => {
+      const slow: Receiver = (message, ctx) =>
+        mesh.sleep(3_000).then(() => (commits ? put(message, ctx) : ctx.commit()))
+      const sender = await mesh.nodes[0]!.agent('ledger')
+      await mesh.nodes[1]!.agent('ledger', { receive: slow })
+      const running = sender.send('ledger', 1, ONCE)
+      await mesh.advance(500)
+      const next = await mesh.nodes[2]!.agent('ledger', { receive: put })
+      const stopped = mesh.nodes[1]!.stop()
+      await mesh.advance(500)
+      await sender.send('ledger', 1, ONCE)
+      assert.equal(await next.state.get('total'), 1)
+      if (commits) await assert.rejects(running, SPLIT)
+      else assert.equal((await running).attempts, 1)
+      await stopped
+    })
+  }
 })
 
 describe('the graceful stop of a node with local state', () => {

@@ -158,8 +158,16 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'two hosts commit exactly-once messages to their own states',
     file: 'src/agent/host/local-state-monitor.ts',
-    find: 'if (!isPerNode) state.splitError =',
-    replace: 'if (false) state.splitError ='
+    find: 'state.splitError = () => this.#splitError(name)',
+    replace: 'state.splitError = () => undefined'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a host starts from empty state while the stored total is away',
+    file: 'src/agent/host/local-state-monitor.ts',
+    find: 'if (holder !== undefined) return otherCopy(name, holder)',
+    replace: '',
+    seed: 75
   },
   {
     ...ACCEPTED,

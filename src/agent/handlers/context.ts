@@ -487,7 +487,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
  * that catches it cannot report success. The replay of an undo writes nothing.
  */
 function splitErrorOf({ state }: ContextHost, job: JobOutput | undefined): MeshError | undefined {
-  return job?.isOnlyReplayed ? undefined : state.splitError?.()
+  return job?.isOnlyReplayed ? undefined : (state.splitError?.() ?? state.otherCopyError?.())
 }
 
 /** Call when the handler asks to end its attempt. That wakes a parked job, and does not count in the replay of an undo. */

@@ -25,6 +25,10 @@ export class AgentStateStore implements AgentState {
   onUse: (() => void) | undefined
   /** Returns an error while a commit would change only one of the agent's copies. */
   splitError: (() => MeshError | undefined) | undefined
+  /** Returns an error while the agent has state in another node's data folder. */
+  otherCopyError: (() => MeshError | undefined) | undefined
+  /** Called before a commit that writes the marker. */
+  onMarked: (() => void) | undefined
 
   constructor(agent: string, stateBackend: StateBackend) {
     this.stateBackend = stateBackend
@@ -33,6 +37,7 @@ export class AgentStateStore implements AgentState {
 
   /** Waits until the value is on disk, so the caller never acts on a value that a crash could undo. */
   async get(key: string): Promise<Payload | undefined> {
+    this.#refuseIfElsewhere()
     for (;;) {
       const [value, settled] = await Promise.all([this.peek(key), this.stateBackend.settled()])
       if (settled) return value
@@ -41,6 +46,7 @@ export class AgentStateStore implements AgentState {
 
   async *entries(): AsyncGenerator<readonly [key: string, value: Payload]> {
     const { stateBackend } = this
+    this.#refuseIfElsewhere()
     this.onUse?.()
     if (stateBackend.ordered) {
       for await (const key of this.keys(stateBackend)) {
@@ -50,6 +56,11 @@ export class AgentStateStore implements AgentState {
     } else {
       for (const { key, value } of (await this.list(stateBackend)).values) yield [key, value]
     }
+  }
+
+  #refuseIfElsewhere(): void {
+    const error = this.otherCopyError?.()
+    if (error !== undefined) throw error
   }
 
   /** The backend for the transactions of one run of a handler. */
@@ -113,8 +124,9 @@ export class AgentStateStore implements AgentState {
       const version = known.version(key)
       return version !== undefined && (version === 0) === (value === undefined)
     })
-    if (!same) encoded.push({ key: this.prefix, value: NOTHING })
-    return encoded
+    if (same) return encoded
+    this.onMarked?.()
+    return [...encoded, { key: this.prefix, value: NOTHING }]
   }
 
   #encode(change: StateChange): Change {

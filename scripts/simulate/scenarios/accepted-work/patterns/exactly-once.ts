@@ -1,6 +1,7 @@
 /**
  * Exactly-once messages that add to a total. A message that resolved has committed. No id commits twice, even if the
- * sender's next process repeats it. Two hosts that run side by side never keep two halves of the total.
+ * sender's next process repeats it. Two hosts that run side by side never keep two halves of the total, and a host
+ * that has met a stored total never starts another.
  */
 
 import type { Agent, Receiver } from '../../../../../src/index.ts'
@@ -21,6 +22,10 @@ export class ExactlyOnce implements Pattern {
   readonly #lastOrders = new Map<number, number>()
   /** `a b` means that `a` has committed a booking while the sender also knew of `b`. */
   readonly #rivals = new Set<string>()
+  /** When each ledger with a disk first ran with a stored total. */
+  readonly #storedAt = new Map<Process, number>()
+  /** The ledgers that have been in contact with a total on another disk, each with the process that stored it. */
+  readonly #witnesses = new Map<Process, Process>()
 
   constructor(program: Program) {
     this.#program = program
@@ -42,16 +47,23 @@ export class ExactlyOnce implements Pattern {
         details
       )
       program.must(!this.#totals.has(`${storage} ${total}`), 'no commit is lost', details)
+      const holder = this.#witnesses.get(process)
+      program.must(holder === undefined, 'a stored total is not started again', { ...details, holder: holder?.name })
       this.#totals.add(`${storage} ${total}`)
       this.#commits.set(id, process)
+      if (process.hasDisk && !this.#isCoordinated && !this.#storedAt.has(process))
+        this.#storedAt.set(process, program.now)
     }
     const options = this.#isCoordinated ? { coordinated: true } : {}
     await process.persist(() => process.node.agent('ledger', { receive: { book }, ...options }))
     this.#ledgers.push(process)
+    if (this.#storedAt.keys().some(({ storage }) => storage === process.storage))
+      this.#storedAt.set(process, program.now)
   }
 
   async act(process: Process, client: Agent): Promise<void> {
     const program = this.#program
+    this.#noteWitnesses()
     const isNamed = program.chance.happens(0.5)
     const repeated = isNamed && program.chance.happens(0.5) ? this.#lastOrders.get(process.host) : undefined
     const id = repeated ?? program.nextId()
@@ -69,6 +81,16 @@ export class ExactlyOnce implements Pattern {
       const isUnseen = this.#isCoordinated && this.#ledgers.some((one) => !one.wasActive(one.startedAt, program.now))
       program.must(isUnseen, 'an exactly-once message that resolved has committed', { id })
     } else if (repeated === undefined && !this.#isCoordinated) this.#checkHalves(ledger, known)
+  }
+
+  #noteWitnesses(): void {
+    const { contacts, now } = this.#program
+    for (const [holder, at] of this.#storedAt) {
+      for (const other of this.#ledgers) {
+        if (other.storage !== holder.storage && at < now - SPREAD_MS && contacts.areTogether(holder, other, SPREAD_MS))
+          this.#witnesses.set(other, holder)
+      }
+    }
   }
 
   /** State in memory belongs to one process, so its successor starts without the commit. */

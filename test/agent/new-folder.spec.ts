@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { MAX_ABSENCE_MS } from '../../protocols/overlay/stored-copies.ts'
+import { createNode, type Node, type Receiver } from '../../src/index.ts'
+import { createMesh } from '../../src/testing/index.ts'
+
+const add: Receiver = async ({ data }, ctx) => {
+  const total = ((await ctx.state.get('total')) ?? 0) + data
+  await ctx.commit([{ type: 'put', key: 'total', value: total }])
+  return total
+}
+const handlers = { handle: { add, ping: () => 'pong' }, receive: { book: add } }
+const ADD = { type: 'add' }
+const elsewhere = (holder: Node) => ({
+  code: 'ERR_CONFIG',
+  message: new RegExp(`data folder of node .*${holder.peerId}.*coordinated: true`)
+})
+
+describe('an agent whose local state is in another data folder', () => {
+  /** Node 1 stores a total of 100. */
+  async function started() {
+    const mesh = await createMesh({ nodes: 3, disks: true })
+    const old = await mesh.nodes[1]!.agent('ledger', handlers)
+    const till = await mesh.nodes[0]!.agent('till')
+    await till.request('ledger', 100, ADD)
+    return Object.assign(mesh, { old, till, holder: mesh.nodes[1]! })
+  }
+
+  for (const end of ['stops', 'crashes', 'closes the agent', 'restarts without the agent'] as const) {
+    it(`does not start from empty state after the holder ${end}`, async () => {
+      await using mesh = await started()
+      const { till, holder } = mesh
+      if (end === 'stops') await holder.stop()
+      else if (end === 'closes the agent') await mesh.old.close()
+      else {
+        await mesh.advance(1_000)
+        if (end === 'crashes') mesh.crash(1)
+        else await mesh.restart(1)
+        await mesh.advance(90_000)
+      }
+      const next = await mesh.nodes[2]!.agent('ledger', handlers)
+      await assert.rejects(till.request('ledger', 1, ADD), elsewhere(holder))
+      await assert.rejects(till.send('ledger', 1, { type: 'book', delivery: 'exactly-once' }), elsewhere(holder))
+      await assert.rejects(next.state.get('total'), elsewhere(holder))
+      await assert.rejects(Array.fromAsync(next.state.entries()), elsewhere(holder))
+      assert.equal((await till.request('ledger', 1, { type: 'ping' })).data, 'pong')
+      await next.close()
+      await (await mesh.restart(1)).agent('ledger', handlers)
+      assert.equal((await till.request('ledger', 1, ADD)).data, 101)
+    })
+  }
+
+  it('is refused while the holder drains, whose running handler still commits', async () => {
+    await using mesh = await started()
+    mesh.old.handle('slow', (message, ctx) => mesh.sleep(3_000).then(() => add(message, ctx)))
+    await mesh.advance(500)
+    const running = mesh.till.request('ledger', 5, { type: 'slow' })
+    await mesh.advance(500)
+    await mesh.nodes[2]!.agent('ledger', handlers)
+    const stopped = mesh.holder.stop()
+    await mesh.advance(500)
+    await assert.rejects(mesh.till.request('ledger', 1, ADD), elsewhere(mesh.holder))
+    assert.equal((await running).data, 105)
+    await stopped
+  })
+
+  it('is refused after every other node has restarted', async () => {
+    await using mesh = await started()
+    await mesh.holder.stop()
+    await mesh.nodes[0]!.stop()
+    await mesh.nodes[2]!.stop()
+    await mesh.restart(0)
+    const next = await (await mesh.restart(2)).agent('ledger', handlers)
+    await assert.rejects(next.request('ledger', 1, ADD), elsewhere(mesh.holder))
+  })
+
+  it('is refused although it has read its empty state before the other node stored any', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const reader = await mesh.nodes[0]!.agent('ledger')
+    assert.equal(await reader.state.get('total'), undefined)
+    await mesh.nodes[1]!.agent('ledger', handlers)
+    await reader.request('ledger', 100, ADD)
+    await mesh.advance(1_000)
+    await assert.rejects(reader.state.get('total'), elsewhere(mesh.nodes[1]!))
+  })
+
+  it('starts from empty state with coordinated: false, which it needs until the other copy is given up', async () => {
+    await using mesh = await started()
+    await mesh.holder.stop()
+    const next = await mesh.nodes[2]!.agent('ledger', { ...handlers, coordinated: false })
+    assert.equal((await mesh.till.request('ledger', 1, ADD)).data, 1)
+    await next.close()
+    await mesh.nodes[2]!.agent('ledger', handlers)
+    await assert.rejects(mesh.till.request('ledger', 1, ADD), elsewhere(mesh.holder))
+    for (const i of [0, 2]) mesh.pause(i)
+    await mesh.advance(MAX_ABSENCE_MS)
+    for (const i of [0, 2]) mesh.resume(i)
+    await mesh.advance(10_000)
+    assert.equal((await mesh.till.request('ledger', 1, ADD)).data, 2)
+  })
+
+  it('is refused in both folders if each has got state out of reach of the other', async () => {
+    await using mesh = await createMesh({ nodes: 3, disks: true })
+    const [one, other] = [mesh.nodes[1]!, mesh.nodes[2]!]
+    const book = async (node: Node) => (await node.agent('ledger', handlers)).request('ledger', 1, ADD)
+    mesh.partition([0, 1], [2])
+    await mesh.advance(90_000)
+    for (const node of [one, other]) await book(node)
+    await one.stop()
+    mesh.heal()
+    await mesh.advance(60_000)
+    await assert.rejects(book(other), elsewhere(one))
+    await other.stop()
+    await assert.rejects(book(await mesh.restart(1)), elsewhere(other))
+  })
+
+  it('is not confused with an agent of another name, or with a copy for each node', async () => {
+    await using mesh = await started()
+    await mesh.holder.agent('cache', { ...handlers, coordinated: false })
+    await mesh.till.request('cache', 100, ADD)
+    await mesh.holder.stop()
+    for (const name of ['cache', 'other']) {
+      await mesh.nodes[2]!.agent(name, handlers)
+      assert.equal((await mesh.till.request(name, 1, ADD)).data, 1)
+    }
+  })
+
+  it('is refused at its first read after a deployment on real sockets and disks', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'phoenix-new-folder-'))
+    await using _ = { [Symbol.asyncDispose]: () => rm(root, { recursive: true, force: true }) }
+    await using seed = await createNode()
+    const start = (folder: string) => createNode({ bootstrap: seed.multiaddrs, dataDir: join(root, folder) })
+    const first = await start('first')
+    await (await first.agent('ledger', handlers)).request('ledger', 100, ADD)
+    await first.stop()
+    {
+      await using second = await start('second')
+      await assert.rejects((await second.agent('ledger', handlers)).state.get('total'), elsewhere(first))
+    }
+    await using again = await start('first')
+    assert.equal((await (await again.agent('ledger', handlers)).request('ledger', 1, ADD)).data, 101)
+  })
+})
