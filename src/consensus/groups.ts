@@ -350,11 +350,21 @@ export class ConsensusGroups implements OrderingGroups {
     }
     if (id !== CONFIGURED_ID || (name === CONTROL_PLANE && settings.expect !== undefined))
       return this.#replicas.openWithStoredVoters(name, options)
-    return this.#replicas.open(name, options).catch((error: unknown) => {
+    const beforeCreate = (): void => this.#refuseRival(name, voters, learners)
+    return this.#replicas.open(name, { ...options, beforeCreate }).catch((error: unknown) => {
       const current = knownMembers.currentVoters(error)
       if (current === undefined) throw error
       return this.#replicas.open(name, { ...options, voters: current, learners: [] })
     })
+  }
+
+  /** Two groups with one name and no common member would each grant the same locks. */
+  #refuseRival(name: string, voters: readonly string[], learners: readonly string[]): void {
+    const { self, membership, admits } = this.#components
+    if (name === CONTROL_PLANE || !voters.includes(self)) return
+    const members = claimantsOf(name, membership).filter((peer) => admits(peer, name))
+    if (members.length === 0 || members.some((peer) => voters.includes(peer) || learners.includes(peer))) return
+    throw votersMismatch(name, { voters: members, first: members, given: voters })
   }
 
   #resumeCalls(): void {

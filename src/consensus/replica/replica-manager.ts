@@ -50,6 +50,8 @@ export interface GroupOptions {
   readonly names?: GroupNames | undefined
   /** Keeps the replica in this store and away from the network, so that it can never become a member. */
   readonly detachedIn?: Store | undefined
+  /** Called if the store has no data of the group. It may throw to leave the store as it is. */
+  readonly beforeCreate?: (() => void) | undefined
 }
 
 export interface GroupNames {
@@ -95,7 +97,7 @@ export class ReplicaManager implements LinkHandler {
    */
   async open(
     stored: string,
-    { voters, learners = [], state, options = {}, names, detachedIn }: GroupOptions
+    { voters, learners = [], state, options = {}, names, detachedIn, beforeCreate }: GroupOptions
   ): Promise<Replica> {
     const { wire: group = stored, shown = stored, rules = stored } = names ?? {}
     checkGroup(group)
@@ -106,7 +108,14 @@ export class ReplicaManager implements LinkHandler {
     this.#groups.set(group, undefined)
     try {
       const first = { voters, outgoing: [], learners }
-      const loaded = await loadReplica(detachedIn ?? store(), stored, self, first, detachedIn ? undefined : marks)
+      const loaded = await loadReplica(
+        detachedIn ?? store(),
+        stored,
+        self,
+        first,
+        detachedIn ? undefined : marks,
+        beforeCreate
+      )
       if (this.#stopped) throw stoppedError()
       const send = (message: Message): void => this.#outgoing.send(group, message)
       const parts = { group: shown, self, clock, random, loaded, state, send, report }

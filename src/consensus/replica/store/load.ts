@@ -50,12 +50,14 @@ export async function loadReplica(
   group: string,
   self: string,
   first: Configuration,
-  marks?: Disk | undefined
+  marks?: Disk | undefined,
+  beforeCreate?: () => void
 ): Promise<LoadedReplica> {
   const keys = new Keys(group)
   const generation = new Generation(store, marks, group, keys.generation)
   const found = await inspect(store, group, marks)
   const { fresh, data, log, restoreId } = found
+  if (fresh) beforeCreate?.()
   const base = fresh ? newBase(first, self) : found.base
   if (!fresh) checkVoters(group, first.voters, found)
   await dropParts(store, keys, base)
