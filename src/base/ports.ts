@@ -228,6 +228,7 @@ export interface Broadcast {
 /** A distributed hash table, Kademlia in production. Callers prefix their keys. */
 export interface ContentRouting {
   provide(key: string, options?: WaitOptions): Promise<void>
+  /** Throws `ERR_PEER_UNREACHABLE` after this node's own records if no peer answers. */
   findProviders(key: string, options?: WaitOptions): AsyncIterable<string>
   /** Resolves with the number of peers that validated and stored the value. */
   put(key: string, value: Uint8Array, options?: WaitOptions): Promise<number>

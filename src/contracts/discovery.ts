@@ -391,17 +391,17 @@ export class Discovery {
   }
 
   /** The providers of a directory key that are outside the view. `found` also counts those in the view. */
-  async #providers(key: string): Promise<{ peers: string[]; found: number; isTimedOut: boolean }> {
+  async #providers(key: string): Promise<{ peers: string[]; found: number; isCutShort: boolean }> {
     const { host, membership } = this.#components
     const peers: string[] = []
     let found = 0
-    const isTimedOut = await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
+    const isCutShort = await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
       found++
       if (membership.member(peer) !== undefined) return
       host.learn(peer, addresses)
       peers.push(peer)
     })
-    return { peers, found, isTimedOut }
+    return { peers, found, isCutShort }
   }
 
   /**
@@ -409,14 +409,14 @@ export class Discovery {
    * Throws `ERR_TIMEOUT` or `ERR_LIMIT`.
    */
   async #allProviders(key: string, { query, acceptsLastKnown }: Search): Promise<string[]> {
-    const { peers, found, isTimedOut } = await this.#providers(key)
+    const { peers, found, isCutShort } = await this.#providers(key)
     if (found > 0 && acceptsLastKnown && query.names?.includes(key)) return peers
-    if (isTimedOut) {
-      const message = `\`discover()\` timed out after ${LOOKUP_TIMEOUT_MS} ms while it looked up the hosts outside this node's view. Retry later.`
+    if (isCutShort) {
+      const message = `\`discover()\` got no complete answer within ${LOOKUP_TIMEOUT_MS} ms when it looked up the hosts outside this node's view. Retry later.`
       throw new MeshError('ERR_TIMEOUT', message)
     }
     if (found < MAX_LOCATIONS) return peers
-    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. Narrow the query, or raise limits.members.`
+    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. That includes hosts that have stopped. Calls to the agents still work. To list them, raise limits.members.`
     throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.members' } })
   }
 

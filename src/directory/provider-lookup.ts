@@ -34,14 +34,10 @@ export class ProviderLookup {
       return
     }
     const found: Location[] = []
-    try {
-      for await (const location of this.#search(name, options)) {
-        found.push(location)
-        yield location
-        if (found.length === MAX_LOCATIONS) break
-      }
-    } catch (error) {
-      if (found.length === 0 || options.signal?.aborted === true) throw error
+    for await (const location of this.#search(name, options)) {
+      found.push(location)
+      yield location
+      if (found.length === MAX_LOCATIONS) break
     }
     // Cache only searches that ran to the end. A partial result might contain just one dead host.
     this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? POSITIVE_TTL_MS : NEGATIVE_TTL_MS))

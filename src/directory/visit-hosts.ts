@@ -1,7 +1,7 @@
 import type { Clock } from '../base/ports.ts'
 import type { Directory, Location } from './types.ts'
 
-/** Calls `visit` for each host of a name, until it returns true or `timeout` ms have passed. Resolves with true after a timeout, and never rejects. */
+/** Calls `visit` for each host of a name, until it returns true or `timeout` ms have passed. Resolves with true if the lookup timed out or failed, and never rejects. */
 export async function visitHosts(
   { directory, clock }: { directory: Pick<Directory, 'find'>; clock: Clock },
   name: string,
@@ -14,7 +14,9 @@ export async function visitHosts(
     for await (const location of directory.find(name, { signal: deadline.signal })) if (visit(location) === true) break
   } catch {
     // A lookup that is cut short still contributes the hosts found so far.
+    return true
+  } finally {
+    timer.cancel()
   }
-  timer.cancel()
   return deadline.signal.aborted
 }

@@ -44,7 +44,9 @@ export class KademliaRouting implements ContentRouting {
     const what = `Looking for providers of ${key}`
     const cid = await cidOf(key)
     const seen = new Set<string>()
+    let isAnswered = false
     for await (const event of this.#query(what, options, (signal) => this.#dht.findProviders(cid, { signal }))) {
+      isAnswered ||= event.name === 'PEER_RESPONSE'
       if (event.name !== 'PROVIDER') continue
       for (const { id } of event.providers) {
         const peer = id.toString()
@@ -53,6 +55,7 @@ export class KademliaRouting implements ContentRouting {
         yield peer
       }
     }
+    if (!isAnswered) throw new MeshError('ERR_PEER_UNREACHABLE', `${what} reached no peer`)
   }
 
   async put(key: string, value: Uint8Array, options: WaitOptions = {}): Promise<number> {

@@ -105,6 +105,20 @@ describe('discovery', () => {
     assert.equal((await mesh.nodes[0]!.discover(lastKnown({ name: 'greeter' }))).length, 1)
   })
 
+  it('fails on a node that is cut off from the hosts outside its view [slow]', async () => {
+    const limits = { members: 8, fullMesh: 4 }
+    await using mesh = await createMesh({ nodes: Array.from({ length: 24 }, () => ({ limits })), ready: false })
+    await mesh.advance(10_000)
+    const { peerId } = mesh.nodes[0]!
+    const host = mesh.nodes.findLast(
+      (node) => !mesh.nodes[0]!.peers().some((peer) => peer.peerId === String(node.peerId))
+    )!
+    assert.notEqual(host.peerId, peerId)
+    await host.agent(greeter, { handle })
+    mesh.partition([0], [...mesh.nodes.keys()].slice(1))
+    await assert.rejects(mesh.nodes[0]!.discover({ name: 'greeter' }), { code: 'ERR_TIMEOUT' })
+  })
+
   it("shows only what the host's current rules allow the caller", async () => {
     const authority = [
       { effect: 'allow', action: 'host', from: '*', to: '*' },

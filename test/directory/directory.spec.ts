@@ -168,9 +168,14 @@ describe('the directory', () => {
       assert.equal((await find('nobody')).length, 3)
     })
 
-    it('keeps partial results when a search fails', async () => {
+    it('yields partial results when a search fails, and then throws', async () => {
       table.failure = unreachable
-      assert.deepEqual((await find('worker')).sort(), [...peers].sort())
+      const found: string[] = []
+      const search = async (): Promise<void> => {
+        for await (const { peer } of directory.find('worker')) found.push(peer)
+      }
+      await assert.rejects(search(), unreachable)
+      assert.deepEqual(found.sort(), [...peers].sort())
     })
 
     it('yields the first host early and stops when the caller does', async () => {
