@@ -46,11 +46,11 @@ abstract class Collection implements Replicated {
 /** The public `GossipMap`. Values are stored as MessagePack, so each read returns a copy. */
 export class LastWriterWinsMap<V> extends Collection implements GossipMap<V> {
   get(key: string): V | undefined {
-    return valueIn(this.map.read().get(key))
+    return valueIn(this.map.lookUp(key))
   }
 
   has(key: string): boolean {
-    return this.map.read().get(key) !== undefined
+    return this.map.lookUp(key) !== undefined
   }
 
   set(key: string, value: V): void {

@@ -225,8 +225,10 @@ export class GossipDriver implements LinkHandler {
     if ('map' in message) this.maps.receive(link.peer, message, link)
     else if (message.kind !== 'packet') this.#receive(link, message)
     else {
-      void this.#arrivals.relayed(link, message.packet).then((isNew) => {
-        if (!isNew) return
+      void this.#arrivals.relayed(link, message.packet).then((classification) => {
+        // A peer offers only packets that are unexpired by its own clock, so the clocks disagree.
+        if (classification === 'stale') this.#listeners.skewed(topicsOf(message.packet))
+        if (classification !== 'new') return
         this.#broadcast.expect?.()
         const age = Math.max(message.age, this.#arrivals.ageOf(message.packet))
         this.#receive(link, { ...message, age })
@@ -257,7 +259,10 @@ export class GossipDriver implements LinkHandler {
     if (this.#stopped) return
     const effects: GossipEffect[] = []
     this.#machine.handle(input, this.#c.clock.monotonic(), effects)
-    const sendings = effects.filter((effect) => effect.kind === 'send')
+    // The monotonic clock stands still during a sleep, so the machine may offer a packet that has expired.
+    const sendings = effects
+      .filter((effect) => effect.kind === 'send')
+      .filter(({ message }) => message.kind !== 'packet' || this.#arrivals.ageOf(message.packet) < message.packet.ttl)
     this.#sender.sendAll(sendings, reply, input.kind === 'hand-over')
     for (const effect of effects) this.#perform(effect)
   }

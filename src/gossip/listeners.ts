@@ -9,6 +9,11 @@ import type { MessageCodec } from '../pubsub/common/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { GossipEvent, Rumour } from './types.ts'
 
+const GAPS = {
+  evicted: 'the mesh had too many and has evicted some. Use a shorter ttl.',
+  clock: "their origin's clock differs from this node's by more than security.clockSkew. Correct the clocks."
+} as const
+
 /** The node's rumour listeners, indexed by topic pattern. */
 export class Listeners {
   readonly #components: Omit<RumourListenerComponents, 'left'>
@@ -44,11 +49,17 @@ export class Listeners {
   }
 
   evicted(evictions: readonly Eviction[]): void {
-    for (const [topic, until] of evictions) {
-      for (const listeners of topic === ANY_TOPIC ? this.#patterns.values() : this.#patterns.match(topic, [])) {
-        for (const listener of listeners) listener.evicted(until)
-      }
-    }
+    for (const [topic, until] of evictions) for (const listener of this.#matching(topic)) listener.evicted(until)
+  }
+
+  /** Reports a packet with these topics whose time is too far from this node's. */
+  skewed(topics: readonly string[]): void {
+    for (const listener of new Set(topics.flatMap((topic) => this.#matching(topic)))) listener.missed('clock')
+  }
+
+  #matching(topic: string): RumourListener[] {
+    const sets = topic === ANY_TOPIC ? [...this.#patterns.values()] : this.#patterns.match(topic, [])
+    return sets.flatMap((listeners) => [...listeners])
   }
 
   stop(): void {
@@ -74,7 +85,7 @@ interface RumourListenerComponents {
 
 /**
  * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. If that overflows,
- * it yields the queued rumours, throws `ERR_GAP` and closes. After an eviction it throws `ERR_GAP` once it has nothing to
+ * it yields the queued rumours, throws `ERR_GAP` and closes. After any other gap it throws `ERR_GAP` once it has nothing to
  * yield, and stays open. Invariant: reads are pending only while nothing is available.
  */
 export class RumourListener extends QueuedIterator<Rumour> {
@@ -85,9 +96,9 @@ export class RumourListener extends QueuedIterator<Rumour> {
   readonly #queue: BoundedQueue<ReceivedRumour>
   readonly #components: RumourListenerComponents
   #overflow: MeshError | undefined
-  /** When the last evicted rumour that it knows of expires, in ms since the Unix epoch. */
+  /** When the last evicted rumour that it has reported expires, in ms since the Unix epoch. */
   #evictedUntil = 0
-  #eviction: MeshError | undefined
+  #gap: MeshError | undefined
 
   constructor(
     pattern: string,
@@ -114,37 +125,41 @@ export class RumourListener extends QueuedIterator<Rumour> {
   evicted(until: number): void {
     if (until <= this.#evictedUntil) return
     this.#evictedUntil = until
+    this.missed('evicted')
+  }
+
+  missed(reason: keyof typeof GAPS): void {
     const { pattern } = this
-    const problem = `The listener for "${pattern}" may miss rumours, because the mesh had too many and has evicted some.`
-    const error = new MeshError('ERR_GAP', `${problem} Use a shorter ttl. Loop over the same listener to continue.`, {
-      details: { pattern, until }
+    const problem = `The listener for "${pattern}" may miss rumours, because ${GAPS[reason]}`
+    const error = new MeshError('ERR_GAP', `${problem} Loop over the same listener to continue.`, {
+      details: { pattern, reason }
     })
     if (this.hasReader) this.deliver(error)
-    else this.#eviction = error
+    else this.#gap = error
   }
 
   #overflowed(): void {
     const { pattern } = this
     const problem = `The listener for "${pattern}" fell more than ${this.#queue.length} rumours behind, and has missed the later ones.`
     this.#overflow = new MeshError('ERR_GAP', `${problem} Read faster or raise maxQueue, and listen again.`, {
-      details: { pattern }
+      details: { pattern, reason: 'overflow' }
     })
     this.#components.dropped()
   }
 
   override next(): Promise<IteratorResult<Rumour>> {
-    const gap = this.#overflow ?? this.#eviction
+    const gap = this.#overflow ?? this.#gap
     if (gap === undefined) return super.next()
     const value = this.take()
     if (value !== undefined) return Promise.resolve({ done: false, value })
-    this.#eviction = undefined
+    this.#gap = undefined
     if (gap === this.#overflow) this.close()
     return Promise.reject(gap)
   }
 
   protected discard(): void {
     this.#overflow = undefined
-    this.#eviction = undefined
+    this.#gap = undefined
     this.#before = [].values()
     this.#queue.clear()
   }

@@ -10,6 +10,8 @@ import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 /** Limit on packets awaiting signature verification. Further packets are dropped and repaired later. */
 const UNVERIFIED_BYTES = 8 * 2 ** 20
 
+type Classification = 'new' | 'heard' | 'forged' | 'stale' | 'unverified'
+
 export interface RumourValidatorComponents {
   host: Pick<Host, 'verify' | 'admits'>
   clock: Pick<Clock, 'now'>
@@ -46,14 +48,14 @@ export class RumourValidator {
   }
 
   /** Checks a packet from a repair. The peer must have verified it, so a forgery aborts the link. */
-  async relayed(link: Link, packet: SealedPacket): Promise<boolean> {
+  async relayed(link: Link, packet: SealedPacket): Promise<Classification> {
     const classification = await this.#classify(packet, link.peer)
     if (classification === 'forged') {
       link.abort(
         new MeshError('ERR_PROTOCOL', `Peer ${link.peer} relayed a rumour that ${packet.origin} has not signed.`)
       )
     }
-    return classification === 'new'
+    return classification
   }
 
   /** A lower bound on the packet's age in ms, from its signed timestamp. It prevents replay of expired packets. */
@@ -61,7 +63,7 @@ export class RumourValidator {
     return this.#c.clock.now() - time - this.#c.skew
   }
 
-  async #classify(packet: SealedPacket, via?: string): Promise<'new' | 'heard' | 'forged' | 'stale' | 'unverified'> {
+  async #classify(packet: SealedPacket, via?: string): Promise<Classification> {
     const { host, heard, refused } = this.#c
     if (heard(packet)) return 'heard'
     const age = this.ageOf(packet)

@@ -122,16 +122,24 @@ export class SharedMap {
     return this.state
   }
 
+  /** Reads a key whose value the caller may then replace. */
+  lookUp(key: string): Cell | undefined {
+    const cell = this.read().get(key)
+    if (cell === undefined && !this.replica.isReady) this.#early.missed(key)
+    return cell
+  }
+
   overfull(): MeshError {
     const limit = `${MAX_KEYS} keys or ${MAX_MAP_BYTES} bytes`
     return new MeshError('ERR_LIMIT', `Concurrent writes have put map "${this.name}" far over ${limit}. Delete keys.`)
   }
 
-  /** Deletes if `value` is undefined, returning false if the key was absent. Throws `ERR_STOPPED` or `ERR_LIMIT`. */
+  /** Deletes if `value` is undefined, returning false if the key was absent. Throws `ERR_STOPPED`, `ERR_CONFLICT` or `ERR_LIMIT`. */
   write(key: string, value: Uint8Array | undefined, opening: Opening = this.opening): boolean {
     if (!opening.isOpen) throw new MeshError('ERR_STOPPED', `Map "${this.name}" is closed.`)
     const time = Math.floor(this.#c.now())
     const { isReady } = this.replica
+    if (value !== undefined && !isReady) this.#early.writing(key)
     if (value !== undefined) this.#checkCapacity(key, value)
     else if (!isReady) this.#early.deleting(key, time)
     const change = this.#apply(key, value, time)

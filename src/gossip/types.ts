@@ -123,7 +123,8 @@ export interface GossipMap<V = Payload> extends Replicated, Iterable<[key: strin
   has(key: string): boolean
   /**
    * Takes effect locally at once. Throws `ERR_CONFIG` (keys are strings of 1 to 1,024 bytes), `ERR_UNREPRESENTABLE`,
-   * `ERR_MESSAGE_TOO_LARGE` (over 60 KiB), `ERR_LIMIT` (the map is full) or `ERR_STOPPED`.
+   * `ERR_MESSAGE_TOO_LARGE` (over 60 KiB), `ERR_LIMIT` (the map is full), `ERR_CONFLICT` (the key was read as missing,
+   * and the map is not ready yet) or `ERR_STOPPED`.
    */
   set(key: string, value: V): void
   /** Returns false if the key was absent. Before `ready`, it also removes an older value that has yet to arrive. */

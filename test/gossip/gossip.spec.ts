@@ -65,9 +65,10 @@ describe('the gossip of a node', () => {
         emit: (event) => void told.push(event)
       })
       const heard: unknown[] = []
-      void (async () => {
+      const listen = async (): Promise<void> => {
         for await (const { message } of gossip.listen('config.>', DEFAULT_QUEUE_LIMITS)) heard.push(message.data)
-      })()
+      }
+      listen().catch(({ code }) => heard.push(code))
       return { ...node, gossip, told, heard }
     })
     await mesh.world.time.advance(1_000)
@@ -134,7 +135,7 @@ describe('the gossip of a node', () => {
     const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(kept), hops: 1, age: 0 })
     keeper.links.to(victim.peer, GOSSIP, 'bulk').send(kind, body, true)
     await mesh.world.time.advance(2_000)
-    assert.deepEqual(victim.heard, [])
+    assert.deepEqual(victim.heard, ['ERR_GAP'])
     const stale = victim.told.filter((event) => event.kind === 'refused' && event.reason === 'stale')
     assert.equal(
       stale.reduce((sum, event) => sum + (event as { count: number }).count, 0),

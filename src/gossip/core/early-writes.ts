@@ -18,6 +18,8 @@ interface EarlyWrite {
 export class EarlyWrites {
   readonly #map: ObservedRemoveMap
   readonly #writes = new Map<string, EarlyWrite>()
+  /** The keys that were read as missing. Beyond `MAX_KEYS`, every key counts as one. */
+  readonly #missed = new Set<string>()
   #deletions = 0
 
   constructor(map: ObservedRemoveMap) {
@@ -36,6 +38,17 @@ export class EarlyWrites {
     else if (this.#writes.size < 2 * MAX_KEYS || this.#writes.has(key)) this.#set(key, { time, cell: undefined })
     else
       throw new MeshError('ERR_LIMIT', `At most ${2 * MAX_KEYS} keys can change before a map is ready. Await "ready".`)
+  }
+
+  missed(key: string): void {
+    if (this.#missed.size <= MAX_KEYS) this.#missed.add(key)
+  }
+
+  /** Call before a write is applied. A fallback for a missing key would replace the real value, so it throws `ERR_CONFLICT`. */
+  writing(key: string): void {
+    if (!this.#missed.has(key) && this.#missed.size <= MAX_KEYS) return
+    const text = `Key "${key}" was read before the map was ready, so it may have a value that this write would replace. Await "ready" first.`
+    throw new MeshError('ERR_CONFLICT', text, { details: { key } })
   }
 
   wrote(cell: Cell): void {
@@ -64,6 +77,7 @@ export class EarlyWrites {
   fetched(future: number): Cell[][] {
     const replaced = this.#replaced((cell, time) => cell.time <= time || cell.time > future)
     this.#writes.clear()
+    this.#missed.clear()
     this.#deletions = 0
     return replaced
   }
