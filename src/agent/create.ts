@@ -7,7 +7,6 @@ import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import { lost } from '../delivery/sender/dead-letters/losses.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
-import type { StoredCopies } from '../membership/stored-copies.ts'
 import type { ReceiptLog } from '../messaging/outgoing/receipt.ts'
 import { PublicationFactory } from '../pubsub/common/publishing.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -29,6 +28,7 @@ import { type AgentNodeComponents, agentNode } from './host/agent-node.ts'
 import { LoadShedder } from './host/load-shedder.ts'
 import { LocalStateMonitor } from './host/local-state-monitor.ts'
 import { AgentRegistry } from './host/registry.ts'
+import type { StoredStates } from './state/stored-states.ts'
 import { tracedSends } from './tracing/traced-sends.ts'
 
 interface Components
@@ -106,7 +106,7 @@ type AgentsComponents = Components &
     discovery: Discovery
     keys: KeysDriver
     sent: ReceiptLog
-    copies: StoredCopies
+    states: StoredStates
   }
 
 interface AgentServices {

@@ -207,8 +207,8 @@ export interface AgentState {
   /**
    * Reads a value, or undefined if the key is not set. Only returns values that would survive a crash. The exception is
    * a `receive` handler, which may see unsynced writes because its own commit and acknowledgement would be lost with
-   * them. Rejects with `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_CONFIG`. That is for an invalid key, or local state that
-   * another node stores.
+   * them. Rejects with `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_CONFIG`. The last means an invalid key, or that
+   * the agent has local state on another node.
    */
   get(key: string): Promise<Payload | undefined>
   /** Yields all entries in key order. */

@@ -33,7 +33,7 @@ export type HolderRecord = readonly [item: string, holder: CopyHolder]
  * passing it on does not extend it. There is no timer: expired records are ignored, and removed at the next change of the members.
  */
 export class StoredCopies {
-  /** Rises whenever `records` may have changed, apart from the times of live holders. */
+  /** Rises whenever `records` or `formerCopy` may have changed, apart from the times of live holders. */
   revision = 0
   readonly #membership: Membership
   readonly #clock: Pick<Clock, 'now'>
@@ -87,6 +87,13 @@ export class StoredCopies {
   /** The one of them with the newest copy. */
   holderOf(item: string): CopyHolder | undefined {
     return this.holdersOf(item).sort((a, b) => compare(b, a))[0]
+  }
+
+  /** A member's record that names this node. It lasts until this node announces the item again. */
+  formerCopy(item: string): CopyHolder | undefined {
+    return Iterator.from(this.#membership.members())
+      .flatMap(({ entries }) => readAbsentEntry(entries.get(ABSENT_PREFIX + item)?.value) ?? [])
+      .find(({ peer, until }) => peer === this.#membership.self.peer && until > this.#clock.now())
   }
 
   /** The largest copy of a map that another member announces. */
@@ -145,6 +152,7 @@ export class StoredCopies {
       if (key.startsWith(STORED_PREFIX)) this.#onStored(event.member, key.slice(STORED_PREFIX.length))
       else if (key.startsWith(ABSENT_PREFIX)) {
         const item = key.slice(ABSENT_PREFIX.length)
+        this.revision++
         const news = readAbsentEntry(value)?.filter((holder) => this.#remember(item, holder)) ?? []
         if (news.length > 0 && isAnnouncer(this.#membership)) this.#announce(item)
       } else this.#forget(key, (absent) => isBack(event.member, key, absent))

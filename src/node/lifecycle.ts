@@ -56,6 +56,7 @@ export class Lifecycle {
     await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
     services.gossip.maps.start()
     services.rates.start()
+    services.states.review()
     await services.datagrams?.start()
     await services.host.start()
     if (services.enrolment !== undefined) await services.enrolment.join()
@@ -179,7 +180,7 @@ export class Lifecycle {
       await Promise.all([services.pubsub.drained(), services.gossip.drained(), services.gossip.maps.drained()])
     } while (!this.#closing && services.delivery.abandoned.messages > 0)
     if (!this.#closing) await services.rates.drained()
-    if (!this.#closing) await services.agents.releasePlaced()
+    if (!this.#closing) await services.agents.endDrain()
   }
 
   /** The accepted work that `close` has discarded. Queue groups and gossip know their share only once they have closed. */

@@ -5,6 +5,7 @@ import type { ReceiveContext } from '../agent/handlers/context.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { LoadShedder } from '../agent/host/load-shedder.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
+import { StoredStates } from '../agent/state/stored-states.ts'
 import { DecodeBudget } from '../base/decode-budget.ts'
 import { EventHub } from '../base/event-hub.ts'
 import type { Clock, Gatekeeper, Host } from '../base/ports.ts'
@@ -113,6 +114,7 @@ export class Services {
   readonly cycles: CycleMonitor
   readonly pubsub: PubSub
   readonly copies: StoredCopies
+  readonly states: StoredStates
   readonly gossip: GossipDriver
   readonly keys: KeysDriver
   readonly sealing: SealingService
@@ -277,6 +279,7 @@ export class Services {
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers
     const copies = (this.copies = new StoredCopies(membership, clock))
+    this.states = new StoredStates({ ...networkTier, self: networkTier.host.peer, copies })
     this.gossip = createGossip(config, { ...networkTier, copies, neighbours: () => this.overlay.neighbours })
     this.rates = new RateLimitDriver({ ...networkTier, copies })
     this.discovery = new Discovery(routingTier)
@@ -297,7 +300,7 @@ export class Services {
     const hosting = createAgents(config, {
       ...deliveryTier,
       jobs: this.jobs,
-      copies,
+      states: this.states,
       ...sealed,
       pubsub: this.pubsub,
       discovery: this.discovery,

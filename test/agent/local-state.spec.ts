@@ -25,7 +25,7 @@ describe('an agent with local state', () => {
     const other = await mesh.nodes[1]!.agent('counter', { receive: put })
     await assert.rejects(counter.send('counter', 1, { to: 'all' }), SPLIT)
     assert.equal(await counter.state.get('total'), 1)
-    await assert.rejects(other.state.get('total'), /in the data folder of node/)
+    await assert.rejects(other.state.get('total'), /in a data folder of node/)
     await other.close()
     await mesh.advance(1_000)
     await counter.send('counter', 1)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { MAX_ABSENCE_MS } from '../../protocols/overlay/stored-copies.ts'
@@ -11,11 +11,12 @@ const add: Receiver = async ({ data }, ctx) => {
   await ctx.commit([{ type: 'put', key: 'total', value: total }])
   return total
 }
-const handlers = { handle: { add, ping: () => 'pong' }, receive: { book: add } }
+const clear: Receiver = (_, ctx) => ctx.commit([{ type: 'delete', key: 'total' }])
+const handlers = { handle: { add, clear, ping: () => 'pong' }, receive: { book: add } }
 const ADD = { type: 'add' }
 const elsewhere = (holder: Node) => ({
   code: 'ERR_CONFIG',
-  message: new RegExp(`data folder of node .*${holder.peerId}.*coordinated: true`)
+  message: new RegExp(`a data folder of node .*${holder.peerId}.*coordinated: false`)
 })
 
 describe('an agent whose local state is in another data folder', () => {
@@ -116,15 +117,48 @@ describe('an agent whose local state is in another data folder', () => {
     await assert.rejects(book(await mesh.restart(1)), elsewhere(other))
   })
 
-  it('is not confused with an agent of another name, or with a copy for each node', async () => {
+  it('is refused for as long as the holder runs, also without the agent', async () => {
     await using mesh = await started()
-    await mesh.holder.agent('cache', { ...handlers, coordinated: false })
-    await mesh.till.request('cache', 100, ADD)
     await mesh.holder.stop()
-    for (const name of ['cache', 'other']) {
-      await mesh.nodes[2]!.agent(name, handlers)
-      assert.equal((await mesh.till.request(name, 1, ADD)).data, 1)
-    }
+    await mesh.restart(1)
+    await mesh.advance(5_000)
+    for (const i of [0, 1, 2]) mesh.shiftClock(i, 2 * MAX_ABSENCE_MS)
+    await mesh.nodes[2]!.agent('ledger', handlers)
+    await assert.rejects(mesh.till.request('ledger', 1, ADD), elsewhere(mesh.holder))
+  })
+
+  for (const end of ['stops', 'closes the agent'] as const) {
+    it(`starts from empty state if the holder has deleted its keys and ${end}`, async () => {
+      await using mesh = await started()
+      await mesh.till.request('ledger', null, { type: 'clear' })
+      await (end === 'stops' ? mesh.holder.stop() : mesh.old.close())
+      await mesh.advance(1_000)
+      await mesh.nodes[2]!.agent('ledger', handlers)
+      assert.equal((await mesh.till.request('ledger', 1, ADD)).data, 1)
+    })
+  }
+
+  it('is not confused with an agent of another name', async () => {
+    await using mesh = await started()
+    await mesh.holder.stop()
+    await mesh.nodes[2]!.agent('other', handlers)
+    assert.equal((await mesh.till.request('other', 1, ADD)).data, 1)
+  })
+
+  it('is also refused while a running node has the state in memory, until that node drains', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const old = await mesh.nodes[1]!.agent('ledger', handlers)
+    await old.request('ledger', 100, ADD)
+    await old.close()
+    const next = await mesh.nodes[0]!.agent('ledger', handlers)
+    await assert.rejects(next.request('ledger', 1, ADD), { code: 'ERR_CONFIG', message: /in the memory of node/ })
+    await mesh.nodes[1]!.agent('busy', { handle: { slow: () => mesh.sleep(3_000) } })
+    const running = next.request('busy', null, { type: 'slow' })
+    await mesh.advance(500)
+    const stopped = assert.rejects(mesh.nodes[1]!.stop(), { details: { stateKeys: 1 } })
+    await mesh.advance(500)
+    assert.equal((await next.request('ledger', 1, ADD)).data, 1)
+    await Promise.all([running, stopped])
   })
 
   it('is refused at its first read after a deployment on real sockets and disks', async () => {
@@ -135,8 +169,10 @@ describe('an agent whose local state is in another data folder', () => {
     const first = await start('first')
     await (await first.agent('ledger', handlers)).request('ledger', 100, ADD)
     await first.stop()
-    {
-      await using second = await start('second')
+    await mkdir(join(root, 'same-key'), { mode: 0o700 })
+    await copyFile(join(root, 'first', 'identity.key'), join(root, 'same-key', 'identity.key'))
+    for (const folder of ['second', 'same-key']) {
+      await using second = await start(folder)
       await assert.rejects((await second.agent('ledger', handlers)).state.get('total'), elsewhere(first))
     }
     await using again = await start('first')

@@ -158,14 +158,14 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'two hosts commit exactly-once messages to their own states',
     file: 'src/agent/host/local-state-monitor.ts',
-    find: 'state.splitError = () => this.#splitError(name)',
-    replace: 'state.splitError = () => undefined'
+    find: ': () => this.#splitError(name)',
+    replace: ': undefined'
   },
   {
     ...ACCEPTED,
     name: 'a host starts from empty state while the stored total is away',
-    file: 'src/agent/host/local-state-monitor.ts',
-    find: 'if (holder !== undefined) return otherCopy(name, holder)',
+    file: 'src/agent/state/stored-states.ts',
+    find: 'if (holder !== undefined && counts(holder)) return stateElsewhere(agent, holder)',
     replace: '',
     seed: 75
   },

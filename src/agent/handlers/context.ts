@@ -210,14 +210,14 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   /** Call it when the handler takes `ctx.state`. */
   beforeRead(): void {
     if (this.job !== undefined) this.job.stakes++
-    this.#refuseIfSplit()
+    this.#checkState()
   }
 
-  #refuseIfSplit(): void {
-    const split = splitErrorOf(this.#host, this.job)
-    if (split === undefined) return
-    this.refuse(split)
-    throw split
+  #checkState(): void {
+    const refusal = stateRefusalOf(this.#host, this.job)
+    if (refusal === undefined) return
+    this.refuse(refusal)
+    throw refusal
   }
 
   async commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
@@ -250,7 +250,7 @@ export class ReceiveContext extends HandlerCalls implements Context, RerunContex
   async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
     this.inbound.job?.handlerActed()
     if (this.settled || this.#hasCommitted) throw settledAlready()
-    if (changes?.length > 0) this.#refuseIfSplit()
+    if (changes?.length > 0) this.#checkState()
     if (this.inbound.job !== undefined) return this.#commitJob(this.inbound.job, transaction, changes, options?.result)
     // From here on, neither the handler nor its timeout may settle the message.
     this.settled = true
@@ -405,7 +405,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
 
   get state(): AgentState {
     if (this.call.job !== undefined) this.call.job.stakes++
-    this.#failIfSplit()
+    this.#checkState()
     return this.#use.transaction
   }
 
@@ -420,7 +420,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
   }
 
   async #commit(changes: readonly StateChange[]): Promise<void> {
-    if (changes?.length > 0) this.#failIfSplit()
+    if (changes?.length > 0) this.#checkState()
     const { transaction, locks } = this.#use
     try {
       const stored = transaction.commit(changes, undefined)
@@ -432,11 +432,11 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
     }
   }
 
-  #failIfSplit(): void {
-    const split = splitErrorOf(this.#host, this.call.job)
-    if (split === undefined) return
-    this.call.fail(split)
-    throw split
+  #checkState(): void {
+    const refusal = stateRefusalOf(this.#host, this.call.job)
+    if (refusal === undefined) return
+    this.call.fail(refusal)
+    throw refusal
   }
 
   restart(): boolean {
@@ -447,7 +447,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
 
   async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
     if (job.isParked) await job.whenResumed()
-    if (changes?.length > 0) this.#failIfSplit()
+    if (changes?.length > 0) this.#checkState()
     if (!job.commitsOnce) return this.#use.transaction.commitJob(job, changes, result)
     if (this.call.finished) throw settledAlready()
     const { coordinator } = this.#host.state.stateBackend
@@ -486,7 +486,7 @@ export class CallContext extends HandlerCalls implements Context, RerunContext {
  * The error for a handler that would read or change one of several copies of the state. It also fails the item, so that a handler
  * that catches it cannot report success. The replay of an undo writes nothing.
  */
-function splitErrorOf({ state }: ContextHost, job: JobOutput | undefined): MeshError | undefined {
+function stateRefusalOf({ state }: ContextHost, job: JobOutput | undefined): MeshError | undefined {
   return job?.isOnlyReplayed ? undefined : (state.splitError?.() ?? state.otherCopyError?.())
 }
 

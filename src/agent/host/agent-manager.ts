@@ -49,6 +49,7 @@ import { unstoredStepReporter } from '../handlers/steps.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
 import { AgentStateStore } from '../state/state.ts'
 import { ReplicatedStateBackend, type StateBackend } from '../state/state-backend.ts'
+import type { StoredStates } from '../state/stored-states.ts'
 import type { AgentHandlers } from '../types.ts'
 import { checkHandlers, checkName, groupOf, installHandlers, isEnabled } from './handlers.ts'
 import type { LoadShedder } from './load-shedder.ts'
@@ -73,7 +74,7 @@ export interface AgentManagerComponents extends MailboxComponents {
   offers: SlotOffers
   /** The state backend of agents that are not coordinated. */
   state: () => StateBackend
-  store: () => Pick<Store, 'durable' | 'keys'>
+  store: () => Store
   consensus: Pick<ConsensusGroups, 'coordinator' | 'withGroup' | 'groupFor'>
   limits: Limits
   /** `protect` applies to this node's agents, and `protectProxy` to external clients. */
@@ -82,6 +83,7 @@ export interface AgentManagerComponents extends MailboxComponents {
   protection: Pick<ProtectionGate, 'revocation'>
   shedder: LoadShedder
   localState: LocalStateMonitor
+  states: Pick<StoredStates, 'review' | 'version'>
   work: AgentMetrics
   node: AgentNode
   emit: (event: AgentChange | AgentEvent | DeliveryEvent) => void
@@ -138,9 +140,11 @@ export class AgentManager {
     const by = isEnabled(placed) ? placed : coordinated
     if (isEnabled(by)) options = await this.#groupOpened(groupOf(by), options)
     const shared = isEnabled(by) ? consensus.coordinator(groupOf(by)) : undefined
+    const backend = shared && new ReplicatedStateBackend(shared.coordinator)
+    const state = new AgentStateStore(name, backend ?? this.#components.state())
+    const moving = backend && localState.share(name, state, backend, shared.parts.name)
+    if (moving !== undefined) await withDeadline(moving, clock, options)
     if (isEnabled(placed)) this.#checkSingleInstance(name)
-    const backend = shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.state()
-    const state = new AgentStateStore(name, backend)
     const host = { ...this.#inboxHost(name, instance, state, () => agent, contract), placed: isEnabled(placed), slots }
     const inbox = new Inbox(host, mailbox, contract)
     const agent: Agent = this.#agent(name, instance, state, inbox)
@@ -315,7 +319,7 @@ export class AgentManager {
    * running handlers may still call them. A placed agent first moves to a standby. Resolves when the peers know.
    */
   async withdrawAll(): Promise<void> {
-    this.#components.localState.isDraining = true
+    this.#components.localState.beginDrain()
     const all = [...this.#local.values()]
     const placed = all.filter((local) => local.placed !== undefined)
     await Promise.all([
@@ -329,12 +333,14 @@ export class AgentManager {
 
   /**
    * Ends a drain: gives up the placed agents that could not move. A standby or the leader may then replace this node
-   * without the failover delay, so no handler may be running.
+   * without the failover delay, so no handler may be running. The peers also learn which agents have local state here.
    */
-  async releasePlaced(): Promise<void> {
+  async endDrain(): Promise<void> {
     const kept = [...this.#local.values()].filter(({ offer }) => offer !== undefined)
     for (const { placed } of kept) placed!.close()
-    await this.#confirmed(kept.map((local) => this.#withdrawOffer(local)).at(-1))
+    const { states } = this.#components
+    states.review()
+    await this.#confirmed(kept.map((local) => this.#withdrawOffer(local)).at(-1) ?? states.version)
   }
 
   async #leave(agents: readonly Hosted[]): Promise<void> {

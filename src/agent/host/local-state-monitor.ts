@@ -1,24 +1,25 @@
-/** Guards the agents whose state is local to this node although another node hosts them too, or stores their state. */
+/** Keeps an agent from using one of several copies of its state. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { AGENT_STATE_PREFIX, type CopyHolder, MAX_STORED_STATES } from '../../../protocols/overlay/stored-copies.ts'
-import { fingerprint } from '../../base/core/fingerprint.ts'
-import type { StoredCopies } from '../../membership/stored-copies.ts'
+import type { Clock } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { AbsentHosts } from '../../routing/absent-hosts.ts'
 import type { Router } from '../../routing/core/router.ts'
 import { ANY_INSTANCE } from '../../routing/core/target-group.ts'
 import type { Store } from '../../storage/types.ts'
-import { type AgentStateStore, STATE_PREFIX } from '../state/state.ts'
-import type { LocalStateBackend } from '../state/state-backend.ts'
+import { hasMoved, movedError, moveToGroup } from '../state/move-to-group.ts'
+import { type AgentStateStore, agentOfKey, STATE_PREFIX } from '../state/state.ts'
+import type { ReplicatedStateBackend } from '../state/state-backend.ts'
+import type { StoredStates } from '../state/stored-states.ts'
 
 export interface LocalStateMonitorComponents {
   readonly self: string
-  readonly store: () => Pick<Store, 'durable' | 'keys'>
+  readonly store: () => Store
+  readonly clock: Pick<Clock, 'endOfIteration'>
   readonly membership: Pick<Membership, 'members' | 'isJoined'>
   readonly router: Pick<Router, 'group'>
   readonly absent: Pick<AbsentHosts, 'isEmpty' | 'lost'>
-  readonly copies: Pick<StoredCopies, 'holdAt' | 'holderOf' | 'revision'>
+  readonly states: StoredStates
 }
 
 /**
@@ -30,19 +31,45 @@ export class LocalStateMonitor {
   readonly #components: LocalStateMonitorComponents
   /** The open agents that are neither coordinated nor placed. */
   readonly #agents = new Map<string, { instances: number; usesState: boolean }>()
-  /** The key prefixes of the agents, open or closed, that may have state and have not asked for a copy on each node. */
+  /** The agents, open or closed, that may have state and have not asked for a copy on each node. */
   readonly #onlyCopies = new Set<string>()
-  /** The agents whose stored state this node has announced. The state outlasts the agent, and so does the announcement. */
-  readonly #announced = new Set<string>()
   /** A draining node is no host, so its last handlers may commit although its successor has started. */
-  isDraining = false
+  #isDraining = false
+  #isReviewDue = false
 
   constructor(components: LocalStateMonitorComponents) {
     this.#components = components
   }
 
-  /** Watches the state of one instance. Returns the function to call when the instance closes. */
+  beginDrain(): void {
+    this.#isDraining = true
+    this.#components.states.beginDrain()
+  }
+
+  /**
+   * Guards the state of an instance that is coordinated by `group`. If the agent has local state anywhere, it returns a promise for the move
+   * of that state, which must end before the instance opens.
+   */
+  share(
+    name: string,
+    state: AgentStateStore,
+    backend: ReplicatedStateBackend,
+    group: string
+  ): Promise<void> | undefined {
+    const { states, store } = this.#components
+    state.splitError = () => this.#otherGroupError(name, group)
+    // State in another node's memory cannot be moved, and that node's stop reports its loss.
+    const elsewhere = states.guard(name, ({ summary }) => summary !== undefined)
+    if (store().version(state.prefix) === 0 && elsewhere() === undefined) return undefined
+    return moveToGroup(name, store(), backend).then((hasState) => {
+      if (hasState) states.review()
+      else state.otherCopyError = elsewhere
+    })
+  }
+
+  /** Watches the local state of one instance. Returns the function to call when the instance closes. */
   watch(name: string, state: AgentStateStore, isPerNode: boolean): () => void {
+    const { states, store } = this.#components
     const { stateBackend } = state
     if (!stateBackend.ordered) return () => {}
     const agent = this.#agents.get(name) ?? { instances: 0, usesState: false }
@@ -51,10 +78,12 @@ export class LocalStateMonitor {
     const used = (): void => {
       state.onUse = undefined
       agent.usesState = true
-      if (!isPerNode) this.#onlyCopies.add(state.prefix)
+      if (!isPerNode) this.#onlyCopies.add(name)
     }
     state.onUse = used
-    if (!isPerNode) this.#guard(name, state, stateBackend)
+    state.onMarked = () => states.announce(name)
+    state.splitError = isPerNode ? () => this.#otherGroupError(name, undefined) : () => this.#splitError(name)
+    if (!isPerNode) state.otherCopyError = hasMoved(name, store()) ? () => movedError(name) : states.guard(name)
     // The marker outlives the last key. An unreadable store is reported where the agent reads it.
     if (stateBackend.version(state.prefix) !== 0) {
       const keys = state.keys(stateBackend)
@@ -65,31 +94,19 @@ export class LocalStateMonitor {
       state.splitError = undefined
       if (--agent.instances > 0) return
       this.#agents.delete(name)
-      if (stateBackend.version(state.prefix) === 0) this.#onlyCopies.delete(state.prefix)
+      if (stateBackend.version(state.prefix) === 0) this.#onlyCopies.delete(name)
+      if (states.has(name)) this.#reviewSoon()
     }
   }
 
-  #guard(name: string, state: AgentStateStore, backend: LocalStateBackend): void {
-    const { self, copies, store } = this.#components
-    const item = AGENT_STATE_PREFIX + name
-    const announce = (): void => {
-      if (!store().durable || this.#announced.has(name) || this.#announced.size >= MAX_STORED_STATES) return
-      this.#announced.add(name)
-      // This node is the only writer of its copy, so no other copy covers it.
-      copies.holdAt(item, { floor: 0, size: 1, heads: [[fingerprint(self), 1]] })
-    }
-    if (backend.version(state.prefix) !== 0) announce()
-    state.onMarked = announce
-    state.splitError = () => this.#splitError(name)
-    // The search for a holder visits every member, so it is repeated only after a change.
-    let clearAt: number | undefined
-    state.otherCopyError = () => {
-      if (clearAt === copies.revision) return undefined
-      const holder = copies.holderOf(item)
-      if (holder !== undefined) return otherCopy(name, holder)
-      clearAt = copies.revision
-      return undefined
-    }
+  /** Agents that close together share one scan of the store. */
+  #reviewSoon(): void {
+    if (this.#isReviewDue || this.#isDraining) return
+    this.#isReviewDue = true
+    this.#components.clock.endOfIteration(() => {
+      this.#isReviewDue = false
+      this.#components.states.review()
+    })
   }
 
   usesState(name: string): boolean {
@@ -101,10 +118,18 @@ export class LocalStateMonitor {
     const { store, membership, absent } = this.#components
     const isLast = membership.isJoined && absent.isEmpty && Iterator.from(membership.members()).next().done
     if (this.#onlyCopies.size === 0 || store().durable || isLast) return 0
-    const prefixOf = (key: string): string => key.slice(0, key.indexOf('/', STATE_PREFIX.length) + 1)
-    return store()
-      .keys(STATE_PREFIX)
-      .filter((key) => this.#onlyCopies.has(prefixOf(key)) && key !== prefixOf(key)).length
+    const keys = store().keys(STATE_PREFIX)
+    return keys.filter((key) => this.#onlyCopies.has(agentOfKey(key) ?? '')).length
+  }
+
+  #otherGroupError(agent: string, own: string | undefined): MeshError | undefined {
+    const groups = this.#isDraining ? undefined : this.#components.router.group(agent)?.consensusGroups
+    const other = groups?.find((group) => group !== own)
+    if (other === undefined) return undefined
+    const message =
+      `Agent "${agent}" cannot use its state, because another of its instances keeps the state in group "${other}". ` +
+      'Give every host the same coordinated or placed option.'
+    return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent, group: other } })
   }
 
   #splitError(agent: string): MeshError | undefined {
@@ -119,7 +144,7 @@ export class LocalStateMonitor {
   /** A reconnecting host counts. A draining one has withdrawn the agent, and an instance without handlers only sends. */
   #otherHost(name: string): string | undefined {
     const { self, router, absent } = this.#components
-    if (this.isDraining) return undefined
+    if (this.#isDraining) return undefined
     const group = router.group(name)
     const isOnlyHere = group?.targets.size === 1 && group.targets.has(self)
     if (group !== undefined && !isOnlyHere) {
@@ -131,12 +156,4 @@ export class LocalStateMonitor {
     }
     return absent.isEmpty ? undefined : absent.lost(name).find(({ operations }) => operations?.size !== 0)?.peer
   }
-}
-
-function otherCopy(agent: string, { name, peer }: CopyHolder): MeshError {
-  const message =
-    `Agent "${agent}" cannot use local state on this node, because it has state in the data folder of node "${name}" (${peer}). ` +
-    'Keep the agent on one dataDir. To go on without that state, register it with coordinated: true to share new state among its hosts, ' +
-    'or with coordinated: false for one copy per node.'
-  return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent, peer } })
 }

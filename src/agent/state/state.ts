@@ -13,6 +13,16 @@ const MAX_KEY_BYTES = 1_024
 
 export const STATE_PREFIX = 'state/'
 
+export function statePrefixOf(agent: string): string {
+  return `${STATE_PREFIX}${encodeURIComponent(agent)}/`
+}
+
+/** The agent that owns a storage key. Undefined for a marker. */
+export function agentOfKey(storeKey: string): string | undefined {
+  const end = storeKey.indexOf('/', STATE_PREFIX.length)
+  return end === storeKey.length - 1 ? undefined : decodeURIComponent(storeKey.slice(STATE_PREFIX.length, end))
+}
+
 /**
  * The state shared by an agent's instances. Values are encoded as MessagePack under `state/<agent>/<key>`. The name is
  * escaped so that no agent's prefix is a prefix of another's.
@@ -25,14 +35,14 @@ export class AgentStateStore implements AgentState {
   onUse: (() => void) | undefined
   /** Returns an error while a commit would change only one of the agent's copies. */
   splitError: (() => MeshError | undefined) | undefined
-  /** Returns an error while the agent has state in another node's data folder. */
+  /** Returns an error while the agent has state elsewhere. */
   otherCopyError: (() => MeshError | undefined) | undefined
   /** Called before a commit that writes the marker. */
   onMarked: (() => void) | undefined
 
   constructor(agent: string, stateBackend: StateBackend) {
     this.stateBackend = stateBackend
-    this.prefix = `${STATE_PREFIX}${encodeURIComponent(agent)}/`
+    this.prefix = statePrefixOf(agent)
   }
 
   /** Waits until the value is on disk, so the caller never acts on a value that a crash could undo. */

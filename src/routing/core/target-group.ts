@@ -89,6 +89,7 @@ export class TargetGroup {
   /** Until then, in monotonic ms, a member may be ejected or known to lack a handler. */
   exceptionsUntil = Number.NEGATIVE_INFINITY
   #uniform: boolean | undefined
+  #consensusGroups: readonly string[] | undefined
   /** The longest of the members' durations. Undefined after a change. */
   #durations: Map<number, number> | undefined
   /** It has had a choice to make since the router last asked. */
@@ -115,6 +116,13 @@ export class TargetGroup {
 
   get size(): number {
     return this.#size
+  }
+
+  /** The consensus groups that coordinate its members. */
+  get consensusGroups(): readonly string[] {
+    return (this.#consensusGroups ??= [
+      ...new Set(this.members().flatMap(({ coordinated }) => (coordinated === undefined ? [] : [coordinated])))
+    ])
   }
 
   /** Whether all members have announced the same operations. */
@@ -210,7 +218,7 @@ export class TargetGroup {
       durations: undefined,
       lacks: undefined
     }
-    this.#uniform = undefined
+    this.#uniform = this.#consensusGroups = undefined
     target.members.push(member)
     if (listed) this.#listed.push(member)
     this.#version = -1
@@ -227,7 +235,7 @@ export class TargetGroup {
     if (member.listed) take(this.#listed, member)
     this.#version = -1
     this.#size--
-    this.#uniform = this.#durations = undefined
+    this.#uniform = this.#consensusGroups = this.#durations = undefined
     if (target.members.length > 0) return undefined
     this.targets.delete(peer)
     return target

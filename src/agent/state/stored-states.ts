@@ -1,0 +1,104 @@
+/** Announces the agents whose local state this node has, and finds the other nodes that have an agent's state. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { AGENT_STATE_PREFIX, type CopyHolder, MAX_STORED_STATES } from '../../../protocols/overlay/stored-copies.ts'
+import { fingerprint } from '../../base/core/fingerprint.ts'
+import type { StoredCopies } from '../../membership/stored-copies.ts'
+import type { Pinning } from '../../membership/types.ts'
+import type { Store } from '../../storage/types.ts'
+import { agentOfKey, STATE_PREFIX, statePrefixOf } from './state.ts'
+
+export interface StoredStatesComponents {
+  readonly self: string
+  readonly membership: Pick<Pinning, 'version'>
+  readonly store: () => Pick<Store, 'durable' | 'keys' | 'version'>
+  readonly copies: Pick<StoredCopies, 'hold' | 'holdAt' | 'release' | 'holderOf' | 'formerCopy' | 'revision'>
+}
+
+/**
+ * State is announced from its first commit, whether or not its agent is open. Finding the agents that have no keys left
+ * takes a scan of the store, so their announcements end only at a `review`.
+ */
+export class StoredStates {
+  /** The version of this node's membership entries that has the latest announcement. */
+  version: number | undefined
+  readonly #components: StoredStatesComponents
+  readonly #announced = new Set<string>()
+  /** State in memory ends with a draining node, so it must not hold up a successor. */
+  #isEnding = false
+
+  constructor(components: StoredStatesComponents) {
+    this.#components = components
+  }
+
+  has(agent: string): boolean {
+    return this.#announced.has(agent)
+  }
+
+  announce(agent: string): void {
+    if (this.#isEnding || this.#announced.has(agent) || this.#announced.size >= MAX_STORED_STATES) return
+    const { self, store, copies, membership } = this.#components
+    this.#announced.add(agent)
+    // This node is the only writer of its copy, so no other copy covers it.
+    const summary = { floor: 0, size: 1, heads: [[fingerprint(self), 1]] } as const
+    if (store().durable) copies.holdAt(AGENT_STATE_PREFIX + agent, summary)
+    else copies.hold(AGENT_STATE_PREFIX + agent, 1)
+    this.version = membership.version
+  }
+
+  /** Announces exactly the agents that have keys. */
+  review(): void {
+    const { store, copies, membership } = this.#components
+    const agents = new Set(
+      this.#isEnding
+        ? []
+        : store()
+            .keys(STATE_PREFIX)
+            .flatMap((key) => agentOfKey(key) ?? [])
+    )
+    for (const agent of this.#announced) {
+      if (agents.has(agent)) continue
+      this.#announced.delete(agent)
+      copies.release(AGENT_STATE_PREFIX + agent)
+      this.version = membership.version
+    }
+    for (const agent of agents) this.announce(agent)
+  }
+
+  beginDrain(): void {
+    this.#isEnding = !this.#components.store().durable
+    if (this.#isEnding) this.review()
+  }
+
+  /**
+   * Returns a function that gives an error while the agent has state elsewhere. That may be in an earlier folder with this
+   * node's identity. The search visits every member, so the function repeats a vain one only after a change.
+   */
+  guard(agent: string, counts: (holder: CopyHolder) => boolean = () => true): () => MeshError | undefined {
+    const { store, copies } = this.#components
+    const item = AGENT_STATE_PREFIX + agent
+    let clearAt: number | undefined
+    return () => {
+      if (clearAt === copies.revision) return undefined
+      const isNew = store().version(statePrefixOf(agent)) === 0
+      const holder = copies.holderOf(item) ?? (isNew ? copies.formerCopy(item) : undefined)
+      if (holder !== undefined && counts(holder)) return stateElsewhere(agent, holder)
+      clearAt = copies.revision
+      return undefined
+    }
+  }
+}
+
+function stateElsewhere(agent: string, { name, peer, summary }: CopyHolder): MeshError {
+  const [place, remedy] =
+    summary === undefined
+      ? ['the memory', 'Run the agent on that node.']
+      : [
+          'a data folder',
+          'Start the agent with that dataDir, where coordinated: true would move the state to the control plane.'
+        ]
+  const message =
+    `Agent "${agent}" cannot use state on this node, because it has local state in ${place} of node "${name}" (${peer}). ` +
+    `${remedy} To go on without that state, register the agent with coordinated: false.`
+  return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent, peer } })
+}
