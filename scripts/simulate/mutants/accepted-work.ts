@@ -78,7 +78,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a restarted node announces a stored map without its summary',
-    seed: 93,
+    seed: 456,
     file: 'src/gossip/maps.ts',
     find: 'holdAt(ENTRY_PREFIX + id, summary)',
     replace: 'holdAt(ENTRY_PREFIX + id, { floor: 0, size: 1, heads: [] })'
@@ -157,9 +157,9 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'two hosts commit exactly-once messages to their own states',
-    file: 'src/agent/host/local-state-monitor.ts',
-    find: ': () => this.#splitError(name)',
-    replace: ': undefined'
+    file: 'src/agent/handlers/context.ts',
+    find: '(state.splitError?.() ?? state.otherCopyError?.())',
+    replace: 'undefined'
   },
   {
     ...ACCEPTED,
