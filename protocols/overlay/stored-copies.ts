@@ -10,7 +10,9 @@ export const ABSENT_PREFIX = 'absent/'
 
 /** The item of an agent's local state is this prefix and the agent's name. */
 export const AGENT_STATE_PREFIX = 'agent-state/'
-/** The agents whose state one node announces. Its other entries must have room for all its agents. */
+/** The same for an agent that has used state in a consensus group. */
+export const SHARED_STATE_PREFIX = 'shared-state/'
+/** The agents that one node announces with each prefix. Its other entries must have room for all its agents. */
 export const MAX_STORED_STATES = 1_000
 
 /** How long members remember a stored copy after its node has left or failed, at most, in ms. */

@@ -20,7 +20,7 @@ import type { Member, MembershipEvent } from './core/types.ts'
 import type { Membership } from './types.ts'
 
 /** Enough for all items of two nodes. Beyond it, the oldest item's records go. */
-const MAX_ABSENT = 6_000
+const MAX_ABSENT = 8_000
 
 export type HolderRecord = readonly [item: string, holder: CopyHolder]
 

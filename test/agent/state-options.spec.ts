@@ -30,7 +30,7 @@ describe('an agent with local state that becomes coordinated', () => {
     await mesh.deploy(SHARED)
     assert.equal(await mesh.book(1), 101)
     await mesh.deploy(LOCAL)
-    await assert.rejects(mesh.book(1), { code: 'ERR_CONFIG', message: /has moved/ })
+    await assert.rejects(mesh.book(1), { code: 'ERR_CONFIG', message: /in a consensus group/ })
     await mesh.nodes[1]!.stop()
     await mesh.nodes[2]!.agent('ledger', SHARED)
     assert.equal(await mesh.book(1), 102)
@@ -60,6 +60,24 @@ describe('an agent with local state that becomes coordinated', () => {
     await assert.rejects(mesh.deploy(SHARED), { code: 'ERR_MESSAGE_TOO_LARGE', message: /too large to move/ })
     await mesh.deploy(LOCAL)
     assert.equal(await mesh.book(1), 101)
+  })
+})
+
+describe('an agent whose program has dropped the option coordinated', () => {
+  const IN_GROUP = { code: 'ERR_CONFIG', message: /in a consensus group/ }
+
+  it('does not start from empty state on another node', async () => {
+    await using mesh = await started(SHARED)
+    await mesh.nodes[1]!.stop()
+    await mesh.nodes[2]!.agent('ledger', LOCAL)
+    await assert.rejects(mesh.book(1), IN_GROUP)
+  })
+
+  it('does not start from empty state on the only node', async () => {
+    await using mesh = await createMesh({ nodes: 1, disks: true, controlPlane: { voters: [0] } })
+    await (await mesh.nodes[0]!.agent('ledger', SHARED)).request('ledger', 100, { type: 'add' })
+    await mesh.nodes[0]!.stop()
+    await assert.rejects((await (await mesh.restart(0)).agent('ledger', LOCAL)).state.get('total'), IN_GROUP)
   })
 })
 

@@ -165,7 +165,7 @@ export const acceptedWork: readonly Mutant[] = [
     ...ACCEPTED,
     name: 'a host starts from empty state while the stored total is away',
     file: 'src/agent/state/stored-states.ts',
-    find: 'if (holder !== undefined && counts(holder)) return stateElsewhere(agent, holder)',
+    find: 'if (holder !== undefined) return stateElsewhere(agent, holder)',
     replace: '',
     seed: 75
   },

@@ -7,7 +7,7 @@ import type { AbsentHosts } from '../../routing/absent-hosts.ts'
 import type { Router } from '../../routing/core/router.ts'
 import { ANY_INSTANCE } from '../../routing/core/target-group.ts'
 import type { Store } from '../../storage/types.ts'
-import { hasMoved, movedError, moveToGroup } from '../state/move-to-group.ts'
+import { moveToGroup } from '../state/move-to-group.ts'
 import { type AgentStateStore, agentOfKey, STATE_PREFIX } from '../state/state.ts'
 import type { ReplicatedStateBackend } from '../state/state-backend.ts'
 import type { StoredStates } from '../state/stored-states.ts'
@@ -58,18 +58,23 @@ export class LocalStateMonitor {
   ): Promise<void> | undefined {
     const { states, store } = this.#components
     state.splitError = () => this.#otherGroupError(name, group)
-    // State in another node's memory cannot be moved, and that node's stop reports its loss.
-    const elsewhere = states.guard(name, ({ summary }) => summary !== undefined)
+    const used = (): void => {
+      state.onUse = undefined
+      states.share(name)
+    }
+    state.onUse = used
+    const elsewhere = states.guardShared(name)
     if (store().version(state.prefix) === 0 && elsewhere() === undefined) return undefined
     return moveToGroup(name, store(), backend).then((hasState) => {
-      if (hasState) states.review()
+      if (hasState) used()
       else state.otherCopyError = elsewhere
+      states.review()
     })
   }
 
   /** Watches the local state of one instance. Returns the function to call when the instance closes. */
   watch(name: string, state: AgentStateStore, isPerNode: boolean): () => void {
-    const { states, store } = this.#components
+    const { states } = this.#components
     const { stateBackend } = state
     if (!stateBackend.ordered) return () => {}
     const agent = this.#agents.get(name) ?? { instances: 0, usesState: false }
@@ -83,7 +88,7 @@ export class LocalStateMonitor {
     state.onUse = used
     state.onMarked = () => states.announce(name)
     state.splitError = isPerNode ? () => this.#otherGroupError(name, undefined) : () => this.#splitError(name)
-    if (!isPerNode) state.otherCopyError = hasMoved(name, store()) ? () => movedError(name) : states.guard(name)
+    if (!isPerNode) state.otherCopyError = states.guardLocal(name)
     // The marker outlives the last key. An unreadable store is reported where the agent reads it.
     if (stateBackend.version(state.prefix) !== 0) {
       const keys = state.keys(stateBackend)

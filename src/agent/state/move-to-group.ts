@@ -5,9 +5,6 @@ import type { Store } from '../../storage/types.ts'
 import { statePrefixOf } from './state.ts'
 import type { ReplicatedStateBackend } from './state-backend.ts'
 
-/** Followed by the agent's name. The key has an empty value, and tells a rolled-back program that its state has moved. */
-const MOVED_PREFIX = 'state-moved/'
-
 /**
  * One conditional write moves all keys, so a failure leaves the state whole in one place. If the group has
  * state of the agent already, the local keys stay where they are. Resolves with whether the group has state.
@@ -26,18 +23,6 @@ export async function moveToGroup(agent: string, store: Store, group: Replicated
     const message = `The local state of agent "${agent}" is too large to move to its group in one commit. Register the agent without coordinated or placed, and delete keys.`
     throw new MeshError(code, message, { cause: error, details: { agent } })
   }
-  const deletions = entries.map(({ key }) => ({ key, value: undefined }))
-  await store.write([...deletions, { key: MOVED_PREFIX + agent, value: new Uint8Array(0) }])
+  await store.write(entries.map(({ key }) => ({ key, value: undefined })))
   return true
-}
-
-export function hasMoved(agent: string, store: Pick<Store, 'version'>): boolean {
-  return store.version(MOVED_PREFIX + agent) !== 0
-}
-
-export function movedError(agent: string): MeshError {
-  const message =
-    `Agent "${agent}" cannot use local state, because its state has moved to a consensus group. ` +
-    'Register it with coordinated: true to use that state, or with coordinated: false to go on without it.'
-  return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent } })
 }

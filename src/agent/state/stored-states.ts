@@ -1,17 +1,24 @@
 /** Announces the agents whose local state this node has, and finds the other nodes that have an agent's state. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { AGENT_STATE_PREFIX, type CopyHolder, MAX_STORED_STATES } from '../../../protocols/overlay/stored-copies.ts'
+import {
+  AGENT_STATE_PREFIX,
+  type CopyHolder,
+  MAX_STORED_STATES,
+  SHARED_STATE_PREFIX
+} from '../../../protocols/overlay/stored-copies.ts'
 import { fingerprint } from '../../base/core/fingerprint.ts'
 import type { StoredCopies } from '../../membership/stored-copies.ts'
 import type { Pinning } from '../../membership/types.ts'
 import type { Store } from '../../storage/types.ts'
 import { agentOfKey, STATE_PREFIX, statePrefixOf } from './state.ts'
 
+type Guard = () => MeshError | undefined
+
 export interface StoredStatesComponents {
   readonly self: string
   readonly membership: Pick<Pinning, 'version'>
-  readonly store: () => Pick<Store, 'durable' | 'keys' | 'version'>
+  readonly store: () => Pick<Store, 'durable' | 'full' | 'keys' | 'version' | 'writeLater'>
   readonly copies: Pick<StoredCopies, 'hold' | 'holdAt' | 'release' | 'holderOf' | 'formerCopy' | 'revision'>
 }
 
@@ -24,6 +31,7 @@ export class StoredStates {
   version: number | undefined
   readonly #components: StoredStatesComponents
   readonly #announced = new Set<string>()
+  readonly #shared = new Set<string>()
   /** State in memory ends with a draining node, so it must not hold up a successor. */
   #isEnding = false
 
@@ -43,6 +51,18 @@ export class StoredStates {
     const summary = { floor: 0, size: 1, heads: [[fingerprint(self), 1]] } as const
     if (store().durable) copies.holdAt(AGENT_STATE_PREFIX + agent, summary)
     else copies.hold(AGENT_STATE_PREFIX + agent, 1)
+    this.version = membership.version
+  }
+
+  /** Notes in the store and in the view that the agent's state is in a group, for a later program that lacks the option. */
+  share(agent: string): void {
+    const { store, copies, membership } = this.#components
+    const key = SHARED_STATE_PREFIX + agent
+    // On a full disk, a failing write would take the other writes of its group with it.
+    if (store().version(key) === 0 && !store().full) store().writeLater([{ key, value: new Uint8Array(0) }])
+    if (this.#shared.has(agent) || this.#shared.size >= MAX_STORED_STATES) return
+    this.#shared.add(agent)
+    copies.hold(key)
     this.version = membership.version
   }
 
@@ -70,23 +90,50 @@ export class StoredStates {
     if (this.#isEnding) this.review()
   }
 
-  /**
-   * Returns a function that gives an error while the agent has state elsewhere. That may be in an earlier folder with this
-   * node's identity. The search visits every member, so the function repeats a vain one only after a change.
-   */
-  guard(agent: string, counts: (holder: CopyHolder) => boolean = () => true): () => MeshError | undefined {
+  /** Returns a function that gives an error while an agent with local state has state anywhere else. */
+  guardLocal(agent: string): Guard {
+    const { store, copies } = this.#components
+    const shared = SHARED_STATE_PREFIX + agent
+    return this.#cached(() => {
+      const holder = this.#holderOf(agent)
+      if (holder !== undefined) return stateElsewhere(agent, holder)
+      const isShared = store().version(shared) !== 0 || (copies.holderOf(shared) ?? copies.formerCopy(shared))
+      return isShared ? stateInGroup(agent) : undefined
+    })
+  }
+
+  /** The same for a coordinated agent. State in another node's memory cannot move to the group, and that node's stop reports its loss. */
+  guardShared(agent: string): Guard {
+    return this.#cached(() => {
+      const holder = this.#holderOf(agent)
+      return holder?.summary && stateElsewhere(agent, holder)
+    })
+  }
+
+  /** The holder may be an earlier folder with this node's identity. */
+  #holderOf(agent: string): CopyHolder | undefined {
     const { store, copies } = this.#components
     const item = AGENT_STATE_PREFIX + agent
+    return copies.holderOf(item) ?? (store().version(statePrefixOf(agent)) === 0 ? copies.formerCopy(item) : undefined)
+  }
+
+  /** A search visits every member, so one that has found nothing is repeated only after a change. */
+  #cached(search: Guard): Guard {
+    const { copies } = this.#components
     let clearAt: number | undefined
     return () => {
-      if (clearAt === copies.revision) return undefined
-      const isNew = store().version(statePrefixOf(agent)) === 0
-      const holder = copies.holderOf(item) ?? (isNew ? copies.formerCopy(item) : undefined)
-      if (holder !== undefined && counts(holder)) return stateElsewhere(agent, holder)
-      clearAt = copies.revision
-      return undefined
+      const error = clearAt === copies.revision ? undefined : search()
+      if (error === undefined) clearAt = copies.revision
+      return error
     }
   }
+}
+
+function stateInGroup(agent: string): MeshError {
+  const message =
+    `Agent "${agent}" cannot use local state, because it has state in a consensus group. ` +
+    'Register it with coordinated: true to use that state, or with coordinated: false to go on without it.'
+  return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent } })
 }
 
 function stateElsewhere(agent: string, { name, peer, summary }: CopyHolder): MeshError {
