@@ -47,9 +47,9 @@ export interface SplitMessage {
 
 /** The length of the head at offset `at`, or 0 if there is none that can be shared. */
 export function headLength(bytes: Uint8Array, at = 0): number {
-  if (bytes.length < at + 4 || (bytes[at]! & Flag.define) === 0 || bytes[at + 1] !== 0) return 0
+  if (bytes.length < at + 3 || (bytes[at]! & Flag.define) === 0 || bytes[at + 1] !== 0) return 0
   const low = bytes[at + 2]!
-  const length = low < 0x80 ? 3 + low : 4 + (low & 0x7f) + (bytes[at + 3]! << 7)
+  const length = low < 0x80 ? 3 + low : 4 + (low & 0x7f) + ((bytes[at + 3] ?? 0) << 7)
   return at + length <= bytes.length && length <= MAX_HEAD_BYTES ? length : 0
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { Head } from '../../../protocols/envelope/header/head.ts'
+import { Flag } from '../../../protocols/envelope/header/header-layout.ts'
 import {
   BatchWriter,
   convertBatch,
@@ -46,6 +47,13 @@ describe('compact batches', () => {
         assert.deepEqual(convertBatch(compact.finish(), { compact: false }), plain.finish())
       })
     )
+  })
+
+  it('carry a message whose head has an empty attribute set', () => {
+    const message = Uint8Array.of(Flag.define, 0, 0, 7)
+    const writer = new BatchWriter({ compact: true })
+    writer.add('topic', message)
+    assert.deepEqual(messagesOf(writer.finish()), [{ topic: 'topic', bytes: message }])
   })
 
   it('write each head once, and count it in the length of every message', () => {
