@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { encodeGossip } from '../../protocols/gossip/codec.ts'
 import { FRAME, GOSSIP } from '../../protocols/gossip/constants.ts'
 import { openPacket } from '../../protocols/gossip/packet.ts'
+import type { MeshError } from '../../src/index.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { insiderAmong } from '../kit/insider.ts'
 import { record } from '../kit/record.ts'
@@ -41,7 +42,17 @@ describe('attack: replaying an expired rumour [slow]', () => {
     await end(victim)
     for (const name of ['victim', 'late']) {
       const node = await life(name, [origin], exact)
-      const heard = record(node.gossip.listen('alarm.*'))
+      const listener = node.gossip.listen('alarm.*')
+      // A replay cannot be told from a rumour of a node with a wrong clock, so the loop may have to continue after a gap.
+      async function* rumours() {
+        try {
+          for await (const rumour of listener) yield rumour
+        } catch (error) {
+          assert.deepEqual((error as MeshError).details, { pattern: 'alarm.*', reason: 'clock' })
+          yield* listener
+        }
+      }
+      const heard = record(rumours())
       const refusals = record(node.events())
       await withHonestTraffic(node, origin, async () => {
         const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(kept[0]!), hops: 1, age: 0 })

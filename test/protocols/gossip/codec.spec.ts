@@ -51,7 +51,8 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
     kind: fc.constant('digest' as const),
     reply: fc.boolean(),
     stopping: fc.boolean(),
-    lives: fc.array(fc.record({ origin: fc.string({ maxLength: 60 }), life: fc.nat(), heard: ranges }))
+    lives: fc.array(fc.record({ origin: fc.string({ maxLength: 60 }), life: fc.nat(), heard: ranges })),
+    evicted: fc.array(fc.tuple(fc.string({ maxLength: 60 }), fc.nat()))
   }),
   fc.record({ kind: fc.constant('map-compare' as const), map, sum, version: sum }),
   fc.record({ kind: fc.constant('map-confirm' as const), map, version: sum }),
