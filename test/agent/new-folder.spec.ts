@@ -138,6 +138,19 @@ describe('an agent whose local state is in another data folder', () => {
     })
   }
 
+  it('is not refused on its own folder after its first commit has failed and the node has crashed', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const ledger = await mesh.nodes[1]!.agent('ledger', handlers)
+    mesh.disk(1).syncFailure = 1
+    await assert.rejects(ledger.request('ledger', 100, ADD), { code: 'ERR_STORAGE' })
+    await mesh.advance(1_000)
+    mesh.crash(1)
+    mesh.disk(1).syncFailure = 0
+    const again = await (await mesh.restart(1)).agent('ledger', handlers)
+    await mesh.advance(1_000)
+    assert.equal((await again.request('ledger', 1, ADD)).data, 1)
+  })
+
   it('is not confused with an agent of another name', async () => {
     await using mesh = await started()
     await mesh.holder.stop()

@@ -18,7 +18,7 @@ type Guard = () => MeshError | undefined
 export interface StoredStatesComponents {
   readonly self: string
   readonly membership: Pick<Pinning, 'version'>
-  readonly store: () => Pick<Store, 'durable' | 'full' | 'keys' | 'version' | 'writeLater'>
+  readonly store: () => Pick<Store, 'id' | 'durable' | 'full' | 'keys' | 'version' | 'writeLater'>
   readonly copies: Pick<StoredCopies, 'hold' | 'holdAt' | 'release' | 'holderOf' | 'formerCopy' | 'revision'>
 }
 
@@ -43,12 +43,16 @@ export class StoredStates {
     return this.#announced.has(agent)
   }
 
+  get #writer(): number {
+    return fingerprint(`${this.#components.self} ${this.#components.store().id}`)
+  }
+
   announce(agent: string): void {
     if (this.#isEnding || this.#announced.has(agent) || this.#announced.size >= MAX_STORED_STATES) return
-    const { self, store, copies, membership } = this.#components
+    const { store, copies, membership } = this.#components
     this.#announced.add(agent)
-    // This node is the only writer of its copy, so no other copy covers it.
-    const summary = { floor: 0, size: 1, heads: [[fingerprint(self), 1]] } as const
+    // This store is the only writer of its copy, so no other copy covers it.
+    const summary = { floor: 0, size: 1, heads: [[this.#writer, 1]] } as const
     if (store().durable) copies.holdAt(AGENT_STATE_PREFIX + agent, summary)
     else copies.hold(AGENT_STATE_PREFIX + agent, 1)
     this.version = membership.version
@@ -69,13 +73,8 @@ export class StoredStates {
   /** Announces exactly the agents that have keys. */
   review(): void {
     const { store, copies, membership } = this.#components
-    const agents = new Set(
-      this.#isEnding
-        ? []
-        : store()
-            .keys(STATE_PREFIX)
-            .flatMap((key) => agentOfKey(key) ?? [])
-    )
+    const keys = this.#isEnding ? [] : store().keys(STATE_PREFIX)
+    const agents = new Set(keys.flatMap((key) => agentOfKey(key) ?? []))
     for (const agent of this.#announced) {
       if (agents.has(agent)) continue
       this.#announced.delete(agent)
@@ -110,11 +109,15 @@ export class StoredStates {
     })
   }
 
-  /** The holder may be an earlier folder with this node's identity. */
+  /**
+   * The holder may be an earlier folder with this node's identity. A record of this very folder does not count, because a
+   * crash can undo the first commit after its announcement.
+   */
   #holderOf(agent: string): CopyHolder | undefined {
     const { store, copies } = this.#components
     const item = AGENT_STATE_PREFIX + agent
-    return copies.holderOf(item) ?? (store().version(statePrefixOf(agent)) === 0 ? copies.formerCopy(item) : undefined)
+    const former = store().version(statePrefixOf(agent)) === 0 ? copies.formerCopy(item) : undefined
+    return copies.holderOf(item) ?? (former?.summary?.heads[0]?.[0] === this.#writer ? undefined : former)
   }
 
   /** A search visits every member, so one that has found nothing is repeated only after a change. */

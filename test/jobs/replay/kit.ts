@@ -62,7 +62,8 @@ export async function replayMesh(
     await worker?.close()
     const node = mesh.nodes[1 + (deployments++ % workers)]!
     const work = replays ? await alwaysReplayed(node, declared[0]) : declared[0]
-    worker = await node.agent('worker', { [kind]: { work: [work, declared[1]] } })
+    const perNode = workers > 1 && { coordinated: false }
+    worker = await node.agent('worker', { [kind]: { work: [work, declared[1]] }, ...perNode })
   }
   return {
     ...{ mesh, jobs, front, calls, pay, until, deploy },
