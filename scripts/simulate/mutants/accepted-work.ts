@@ -78,7 +78,7 @@ export const acceptedWork: readonly Mutant[] = [
   {
     ...ACCEPTED,
     name: 'a restarted node announces a stored map without its summary',
-    seed: 456,
+    seed: 588,
     file: 'src/gossip/maps.ts',
     find: 'holdAt(ENTRY_PREFIX + id, summary)',
     replace: 'holdAt(ENTRY_PREFIX + id, { floor: 0, size: 1, heads: [] })'

@@ -116,14 +116,16 @@ export class Announcements {
   #set(peer: string, node: AnnouncedNode | undefined): void {
     if (node !== undefined) this.#nodes.set(peer, node)
     else if (!this.#nodes.delete(peer)) return
-    if (node?.id !== undefined && this.#seen === undefined) this.#witness(node)
+    if (node !== undefined && this.#seen === undefined) this.#witness(node)
     this.#components.changed()
   }
 
-  /** A node with an announcement of its own needs no second entry. */
-  #witness({ id, peer }: AnnouncedNode): void {
+  /** A sole founder needs no other node after its confirmation, so that counts as a group. A node with an id of its own needs no second entry. */
+  #witness({ id: joined, peer, proposal }: AnnouncedNode): void {
     const { self, membership, mayVote } = this.#components
-    if (this.#nodes.get(self)?.id !== undefined || !mayVote(peer)) return
+    const isSoleFounder = peer !== self && proposal?.confirmed === true && proposal.founders.length === 1
+    const id = joined ?? (isSoleFounder ? proposal.id : undefined)
+    if (id === undefined || this.#nodes.get(self)?.id !== undefined || !mayVote(peer)) return
     this.#seen = id
     // This runs within an event of the membership.
     queueMicrotask(() => membership.set(SEEN_KEY, id))

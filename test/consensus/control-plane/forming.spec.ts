@@ -34,6 +34,25 @@ describe('controlPlane.expect', () => {
     await assert.rejects(createNode(both), { code: 'ERR_CONFIG', message: /cannot be combined/ })
   })
 
+  for (const step of ['confirmation', 'group'] as const) {
+    it(`forms one group if a sole founder crashes before the members get its ${step}`, async () => {
+      await using cluster = new Cluster()
+      await cluster.start('seed', CLIENT)
+      cluster.onAnnounce = (label, { id, proposal }) => {
+        if (label === 'a' && (step === 'group' ? id : proposal?.confirmed)) queueMicrotask(() => cluster.crash('a'))
+      }
+      await cluster.start('a', ONE)
+      await cluster.until('the founder has crashed', () => !cluster.nodes.has('a'))
+      cluster.onAnnounce = () => {}
+      await cluster.advance(15_000)
+      const other = await cluster.start('b', ONE)
+      await cluster.advance(15_000)
+      const founder = await cluster.start('a', ONE)
+      await cluster.until('both have a group', () => idOf(founder) !== undefined && idOf(other) !== undefined)
+      assert.equal(idOf(founder), idOf(other))
+    })
+  }
+
   it('forms one group of three among five nodes, and keeps it across a restart of all', async () => {
     await using cluster = new Cluster()
     await startAll(cluster, 'abcde')

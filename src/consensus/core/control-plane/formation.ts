@@ -134,7 +134,7 @@ export class Formation {
     return { phase: 'accepted', id: newId(), voters: candidates.slice(0, expect) }
   }
 
-  #whileProposed(own: Proposal, { peers, informed }: FormationView, now: number): FormationRecord | undefined {
+  #whileProposed(own: Proposal, { peers, informed, alone }: FormationView, now: number): FormationRecord | undefined {
     const { id, founders } = own
     const isOutranked = peers.some(({ proposal }) => proposal && proposal.id !== id && byPrecedence(proposal, own) < 0)
     if (isOutranked) return IDLE
@@ -149,6 +149,8 @@ export class Formation {
     const hasExpired = (timeout: number): boolean =>
       age >= (absent.length > founders.length / 2 ? MINORITY_TIMEOUT_MS : timeout)
     if (own.confirmed) {
+      // A sole founder may stop right after it has stored its last step, so it first gives the members time to witness the group.
+      if (founders.length === 1 && !alone && age < SETTLE_MS) return undefined
       if (confirmations > founders.length / 2) return { phase: 'joined', id, voters: founders }
       return hasExpired(CONFIRM_TIMEOUT_MS) ? IDLE : undefined
     }
