@@ -5,8 +5,10 @@ export const KAD_PROTOCOL = '/phoenix/kad/1.0.0'
 
 /** Provider records: the key of agent `worker` is `/phoenix-agent/worker`. */
 export const AGENT_PREFIX = '/phoenix-agent/'
-/** Values: the signed member record of a host, under its PeerId. */
+/** Values: the signed record of a host, under its PeerId. */
 export const HOST_PREFIX = '/phoenix-host/'
+/** Precedes the signature input of a member record in that of a host record. */
+export const HOST_SIGNATURE_DOMAIN = 'phoenix-host-record:1:'
 
 /** Membership entry of a node whose view is partial and which therefore needs the DHT. */
 export const NEED_KEY = 'directory'
@@ -19,7 +21,7 @@ export const TABLE_MESSAGES = { burst: 512, perSecond: 64 } as const
 /** Same limit as in point-to-point, in UTF-8 bytes. */
 export const MAX_AGENT_NAME_BYTES = 255
 
-/** Lifetime of a provider record in ms. A stale record costs a failed attempt, so libp2p's 48 hours are too long. */
+/** Lifetime of a provider record and a host record in ms. A stale record costs a failed attempt, so libp2p's 48 hours are too long. */
 export const PROVIDER_LIFETIME = 3_600_000
 
 /** Maximum remaining lifetime of an incoming host record, in ms. */

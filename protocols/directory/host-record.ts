@@ -1,10 +1,19 @@
-/** Validates host records from the DHT and selects the newest one. */
+/** Signs and validates host records, and selects the newest one. */
 
+import { concat } from '../envelope/bytes/bytes.ts'
 import { MeshError } from '../errors.ts'
 import type { OverlayRecord } from '../overlay/messages.ts'
-import { decodeSignedRecord, type Verify, verifySignedRecord } from '../overlay/record.ts'
-import { MAX_HOST_RECORD_LIFETIME } from './constants.ts'
+import { decodeSignedRecord, type Sign, signRecord, type Verify, verifySignedRecord } from '../overlay/record.ts'
+import { HOST_SIGNATURE_DOMAIN, MAX_HOST_RECORD_LIFETIME } from './constants.ts'
 import { hostKey } from './keys.ts'
+
+/** A host record has the format of a member record. Its own domain keeps a peer from passing it off as one. */
+const DOMAIN = new TextEncoder().encode(HOST_SIGNATURE_DOMAIN)
+
+/** Returns the DHT value. */
+export async function signHostRecord(record: OverlayRecord, sign: Sign): Promise<Uint8Array> {
+  return (await signRecord(record, (input) => sign(concat(DOMAIN, input)))).blob
+}
 
 /**
  * Validates the DHT value under `/phoenix-host/<peer>`. It must be that peer's record, signed by it, unexpired and of
@@ -21,7 +30,7 @@ export async function readHostRecord(
   if (key !== hostKey(record.peer)) throw refused(key, `it is the record of ${record.peer}`)
   if (record.expires <= now) throw refused(key, 'it has expired')
   if (record.expires > now + MAX_HOST_RECORD_LIFETIME) throw refused(key, 'its expiry is too far in the future')
-  await verifySignedRecord(blob, verify)
+  await verifySignedRecord(blob, (peer, input, signature) => verify(peer, concat(DOMAIN, input), signature))
   return record
 }
 

@@ -1,70 +1,84 @@
 /** Publishes this node's host record and agent names in the DHT, following the announcement schedule. */
 
 import { PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
+import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Clock, Timer } from '../base/ports.ts'
+import type { Timer } from '../base/ports.ts'
 import { stoppedError } from '../base/stopped-error.ts'
 import { AnnouncementSchedule, type ScheduleOptions } from './core/schedule.ts'
-import type { DirectoryInit, ProviderTable } from './types.ts'
+import { Turnover } from './core/turnover.ts'
+import type { DirectoryInit } from './types.ts'
 
-/** How often to check whether the host record has been renewed or has new addresses. */
-const RECORD_CHECK_MS = 60_000
+/** How often the node checks whether its records are due. The check sends nothing. */
+const CHECK_MS = 2_000
 /** At 20 announcements a second, 10,000 agents take about 8 minutes. */
-const SCHEDULE: ScheduleOptions = { renewAfter: PROVIDER_LIFETIME / 2, retryAfter: 5_000, gap: 50, concurrency: 4 }
+const SCHEDULE: ScheduleOptions = { retryAfter: 5_000, gap: 50, concurrency: 4 }
 
+/**
+ * Announces in rounds. A round stores the host record and then every name. The next round begins when the records are
+ * half expired, when this node has been away or has moved, or when the nodes that hold the records may have changed.
+ */
 export class DirectoryAnnouncer {
-  readonly #peer: string
-  readonly #routing: ProviderTable
-  readonly #clock: Clock
-  readonly #ownRecord: DirectoryInit['ownRecord']
+  /** Counts the rounds. */
+  round = 0
+  readonly #c: DirectoryInit
   readonly #schedule: AnnouncementSchedule
-  readonly #renewAfter: number
+  #turnover = new Turnover(0, 0)
   /** The state of each provided name. It has a promise only while its first announcement is awaited. */
   readonly #known = new Map<string, 'pending' | PromiseWithResolvers<void> | 'announced'>()
   readonly #ending = new AbortController()
-  #stored: { blob: Uint8Array; at: number } | undefined
-  #storing: Promise<void> | undefined
+  /** The situation when the round began. `at` is wall-clock ms, because the monotonic clock stands still during a sleep. */
+  #began = { at: 0, situation: '' }
+  /** The round's attempt to store the host record, unless that has failed. */
+  #stored: Promise<void> | undefined
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
   #running = false
 
-  constructor({ host, routing, clock, ownRecord, schedule }: DirectoryInit) {
-    const options = { ...SCHEDULE, ...schedule }
-    this.#peer = host.peer
-    this.#routing = routing
-    this.#clock = clock
-    this.#ownRecord = ownRecord
-    this.#renewAfter = options.renewAfter
-    this.#schedule = new AnnouncementSchedule(options)
+  constructor(components: DirectoryInit) {
+    this.#c = components
+    this.#schedule = new AnnouncementSchedule({ ...SCHEDULE, ...components.schedule })
+    components.membership.subscribe((event) => {
+      if (this.#checkTimer !== undefined) this.#turnover.note(event)
+    })
   }
 
   start(): void {
     if (this.#ending.signal.aborted) return
     this.#running = true
     this.#pump()
-    this.#scheduleCheck()
   }
 
-  stop(): void {
+  pause(): void {
     this.#running = false
     this.#timer?.cancel()
     this.#checkTimer?.cancel()
+    this.#checkTimer = undefined
+    for (const [name, state] of this.#known) {
+      if (typeof state === 'object') state.resolve()
+      this.#known.set(name, 'pending')
+    }
+  }
+
+  stop(): void {
     this.#ending.abort()
     for (const name of this.#known.keys()) this.#giveUp(name, stoppedError())
+    this.pause()
   }
 
   provide(name: string): void {
     agentKey(name)
-    if (!this.#known.has(name)) this.#known.set(name, 'pending')
-    this.#schedule.add(name, this.#clock.monotonic())
+    if (this.#known.has(name)) return
+    this.#known.set(name, 'pending')
+    this.#schedule.add(name, this.#c.clock.monotonic())
     this.#pump()
   }
 
   withdraw(name: string): void {
     this.#giveUp(name, notProvided(name))
     this.#schedule.remove(name)
-    if (this.#running) this.#routing.withdraw?.(agentKey(name)).catch(() => {})
+    if (this.round > 0) this.#c.routing.withdraw?.(agentKey(name)).catch(() => {})
   }
 
   async provided(name: string): Promise<void> {
@@ -76,34 +90,38 @@ export class DirectoryAnnouncer {
   }
 
   #pump(): void {
-    if (!this.#running) return
-    const now = this.#clock.monotonic()
+    if (!this.#running || this.#known.size === 0) return
+    if (this.#checkTimer === undefined) {
+      this.#beginRound()
+      this.#scheduleCheck()
+    }
+    const now = this.#c.clock.monotonic()
     const name = this.#schedule.take(now)
     if (name !== undefined) void this.#announce(name)
     this.#timer?.cancel()
     const due = this.#schedule.nextDue()
     // Starts one announcement per call. The next is due after the gap, or when this one ends.
-    if (due !== undefined) this.#timer = this.#clock.after(Math.max(0, due - now), () => this.#pump())
+    if (due !== undefined) this.#timer = this.#c.clock.after(Math.max(0, due - now), () => this.#pump())
   }
 
   async #announce(name: string): Promise<void> {
-    let succeeded = false
+    let succeeded = true
     try {
-      await this.#storeRecord()
-      await this.#routing.provide(agentKey(name), { signal: this.#ending.signal })
-      succeeded = true
+      // A provider record is useless without the addresses.
+      await (this.#stored ??= this.#storeRecord())
+      await this.#c.routing.provide(agentKey(name), { signal: this.#ending.signal })
     } catch {
       // No peer is connected yet, or all refused. The schedule retries.
+      succeeded = false
     }
-    this.#schedule.done(name, succeeded, this.#clock.monotonic())
-    if (succeeded) this.#notify(name)
-    this.#pump()
-  }
-
-  #notify(name: string): void {
+    this.#schedule.done()
     const state = this.#known.get(name)
-    if (state !== undefined) this.#known.set(name, 'announced')
-    if (typeof state === 'object') state.resolve()
+    if (state !== undefined && !succeeded) this.#schedule.retry(name, this.#c.clock.monotonic())
+    else if (state !== undefined) {
+      this.#known.set(name, 'announced')
+      if (typeof state === 'object') state.resolve()
+    }
+    this.#pump()
   }
 
   #giveUp(name: string, error: MeshError): void {
@@ -112,32 +130,43 @@ export class DirectoryAnnouncer {
     if (typeof state === 'object') state.reject(error)
   }
 
+  #situation(): string {
+    const { joins, self } = this.#c.membership
+    return `${joins} ${self.incarnation} ${self.addresses}`
+  }
+
+  #beginRound(): void {
+    const { clock, membership } = this.#c
+    this.round++
+    this.#began = { at: clock.now(), situation: this.#situation() }
+    this.#turnover = new Turnover([...membership.members()].length, clock.now())
+    this.#stored = undefined
+    for (const name of this.#known.keys()) this.#schedule.renew(name, clock.monotonic())
+  }
+
+  /** A node without names needs no timer. Its next name begins a round. */
   #scheduleCheck(): void {
-    this.#checkTimer = this.#clock.after(RECORD_CHECK_MS, () => {
-      this.#scheduleCheck()
-      // A failure is retried at the next check.
-      if (this.#stored !== undefined && this.#known.size > 0) this.#storeRecord().catch(() => {})
+    const { clock } = this.#c
+    this.#checkTimer = clock.after(clock.align?.(CHECK_MS) ?? CHECK_MS, () => {
+      this.#checkTimer = undefined
+      if (this.#known.size === 0) return
+      const isOld = Math.abs(clock.now() - this.#began.at) >= PROVIDER_LIFETIME / 2
+      if (!isOld && !this.#turnover.isHigh && this.#situation() === this.#began.situation) this.#scheduleCheck()
+      else this.#pump()
     })
   }
 
-  /** Stores the host record if it has changed or is due. A provider record is useless without these addresses. */
-  #storeRecord(): Promise<void> {
-    const now = this.#clock.monotonic()
-    const blob = this.#ownRecord()?.blob
-    if (blob !== undefined && this.#stored?.blob === blob && now - this.#stored.at < this.#renewAfter) {
-      return Promise.resolve()
+  async #storeRecord(): Promise<void> {
+    const { host, routing, clock, membership } = this.#c
+    try {
+      const record = { ...membership.self, expires: Math.floor(clock.now() + PROVIDER_LIFETIME) }
+      const blob = await signHostRecord(record, (bytes) => host.sign(bytes))
+      const taken = await routing.put(hostKey(host.peer), blob, { signal: this.#ending.signal })
+      if (taken === 0) throw new MeshError('ERR_PEER_UNREACHABLE', "No DHT peer accepted this node's host record.")
+    } catch (error) {
+      this.#stored = undefined
+      throw error
     }
-    this.#storing ??= this.#put(blob, now).finally(() => {
-      this.#storing = undefined
-    })
-    return this.#storing
-  }
-
-  async #put(blob: Uint8Array | undefined, now: number): Promise<void> {
-    if (blob === undefined) throw new MeshError('ERR_STOPPED', "This node's member record is not signed yet.")
-    const taken = await this.#routing.put(hostKey(this.#peer), blob, { signal: this.#ending.signal })
-    if (taken === 0) throw new MeshError('ERR_PEER_UNREACHABLE', "No DHT peer accepted this node's host record.")
-    this.#stored = { blob, at: now }
   }
 }
 

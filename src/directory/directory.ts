@@ -9,7 +9,7 @@ import type { Directory, DirectoryInit, Location } from './types.ts'
  * expired or oversized records.
  *
  * @example
- * const directory = createDirectory({ host, routing, clock, ownRecord: () => membership.signedRecord(host.peer) })
+ * const directory = createDirectory({ host, routing, clock, membership })
  * directory.start()
  * directory.provide('worker')
  * for await (const { peer, addresses } of directory.find('planner', { signal })) { host.learn(peer, addresses) }
@@ -29,6 +29,7 @@ export function createDirectory(init: DirectoryInit): Directory {
   routing.select(HOST_PREFIX, (_key, blobs) => newestHostRecord(blobs))
   return {
     start: () => announcer.start(),
+    pause: () => announcer.pause(),
     stop: () => announcer.stop(),
     provide: (name) => announcer.provide(name),
     provided: (name) => announcer.provided(name),

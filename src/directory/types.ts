@@ -1,6 +1,7 @@
 /** Types of the agent directory. */
 
 import type { Clock, ContentRouting, Host, WaitOptions } from '../base/ports.ts'
+import type { Membership } from '../membership/types.ts'
 import type { ScheduleOptions } from './core/schedule.ts'
 
 /** A host that claims to run an agent, with the addresses from its signed record. */
@@ -11,8 +12,10 @@ export interface Location {
 
 /** Resolves agent names to hosts that are missing from the membership view. */
 export interface Directory {
-  /** Starts announcing the provided names. Lookups work without it. */
+  /** Starts or resumes announcing the provided names. Lookups work without it. */
   start(): void
+  /** Stops announcing until the next `start`. Pending `provided` calls resolve, because no node needs the records. */
+  pause(): void
   stop(): void
   /** Announces a name in the background at a limited rate, and renews it before it expires. */
   provide(name: string): void
@@ -43,8 +46,7 @@ export interface DirectoryInit {
   host: Host
   routing: ProviderTable
   clock: Clock
-  /** This node's signed member record: `membership.signedRecord(host.peer)`. */
-  ownRecord: () => { readonly blob: Uint8Array } | undefined
+  membership: Pick<Membership, 'self' | 'joins' | 'members' | 'subscribe'>
   /** Overrides the pace of announcements. */
   schedule?: Partial<ScheduleOptions>
 }

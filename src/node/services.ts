@@ -203,8 +203,7 @@ export class Services {
     const membership = (this.membership = createMembership({ ...config, name: this.name }, { ...foundation, links }))
     reportAbsences(membership, links.reconnections)
     this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
-    const ownRecord = () => membership.signedRecord(host.peer)
-    const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, ownRecord }))
+    const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, membership }))
     whenNeeded(membership, () => directory.start())
     const networkTier = { ...foundation, ...security, links, membership, directory, broadcast: this.overlay.broadcast }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createDirectory } from '../../src/directory/directory.ts'
 import type { Directory } from '../../src/directory/types.ts'
 import { loadIdentity } from '../../src/network/crypto/identity.ts'
-import { blobOf, hostOf, ManualClock, TableInMemory, unreachable } from './table.ts'
+import { blobOf, FakeView, hostOf, ManualClock, TableInMemory, unreachable } from './table.ts'
 
 const MINUTE = 60_000
 
@@ -11,7 +11,7 @@ describe('the directory', () => {
   let table: TableInMemory
   let directory: Directory
   let peers: string[]
-  let own: { blob: Uint8Array } | undefined
+  let view: FakeView
 
   before(async () => {
     peers = (await Promise.all(Array.from({ length: 3 }, () => loadIdentity()))).map(({ peer }) => peer)
@@ -20,8 +20,8 @@ describe('the directory', () => {
   beforeEach(async () => {
     clock = new ManualClock()
     table = new TableInMemory()
-    own = { blob: Uint8Array.of(1) }
-    directory = createDirectory({ host: hostOf('self'), routing: table, clock, ownRecord: () => own })
+    view = new FakeView('self')
+    directory = createDirectory({ host: hostOf('self'), routing: table, clock, membership: view })
     for (const peer of peers) table.values.set(`/phoenix-host/${peer}`, await blobOf(peer, clock.now() + 10 * MINUTE))
   })
   afterEach(() => directory.stop())
@@ -73,35 +73,57 @@ describe('the directory', () => {
       await announced
     })
 
-    it('stores a changed host record within a minute, even if no name is due', async () => {
+    const announced = async (): Promise<void> => {
       directory.start()
       directory.provide('worker')
-      await clock.advance(10 * MINUTE)
-      assert.equal(table.count('put'), 1)
-      own = { blob: Uint8Array.of(2) }
       await clock.advance(MINUTE)
-      assert.deepEqual([table.count('put'), table.count('provide')], [2, 1])
-      directory.withdraw('worker')
-      own = { blob: Uint8Array.of(3) }
-      await clock.advance(10 * MINUTE)
-      assert.equal(table.count('put'), 2)
+    }
+    /** The numbers of host records and provider records stored after one more check. */
+    const counts = async (): Promise<number[]> => {
+      await clock.advance(2_100)
+      return [table.count('put'), table.count('provide')]
+    }
+
+    const changes: Record<string, () => unknown> = {
+      'its addresses change': () => (view.self = { ...view.self, addresses: ['/memory/new'] }),
+      'it rejoins the mesh': () => view.joins++,
+      'it has slept': () => (clock.slept += 120 * MINUTE)
+    }
+    for (const [when, change] of Object.entries(changes)) {
+      it(`announces again when ${when}`, async () => {
+        await announced()
+        assert.deepEqual(await counts(), [1, 1])
+        change()
+        assert.deepEqual(await counts(), [2, 2])
+        assert.deepEqual(await counts(), [2, 2])
+      })
+    }
+
+    it('announces again when over a quarter of the view has changed, but not for exchanged members', async () => {
+      await announced()
+      const exchange = (peer: string, startedAt: number): void => {
+        view.emit({ kind: 'member-down', member: view.memberOf(`before-${peer}`), reason: 'evicted' })
+        view.emit({ kind: 'member-up', member: view.memberOf(peer, startedAt) })
+      }
+      for (let i = 0; i < 8; i++) exchange(`old-${i}`, 1)
+      view.emit({ kind: 'member-down', member: view.memberOf('a'), reason: 'left' })
+      view.emit({ kind: 'member-up', member: view.memberOf('b') })
+      assert.deepEqual(await counts(), [1, 1])
+      exchange('new', clock.now())
+      assert.deepEqual(await counts(), [2, 2])
     })
 
-    it('waits for our record, and stores it again when it changes', async () => {
-      own = undefined
+    it('sends nothing during a pause, and announces every name after it', async () => {
+      await announced()
+      directory.provide('late')
+      directory.provide('later')
+      const waiting = directory.provided('later')
+      directory.pause()
+      await waiting
+      await clock.advance(120 * MINUTE)
+      assert.deepEqual(await counts(), [1, 2])
       directory.start()
-      directory.provide('a')
-      await clock.advance(100)
-      assert.equal(table.calls.length, 0)
-      own = { blob: Uint8Array.of(1) }
-      await clock.advance(5_000)
-      own = { blob: Uint8Array.of(2) }
-      directory.provide('b')
-      await clock.advance(100)
-      assert.deepEqual(
-        table.calls.map((call) => call.split(' ')[0]),
-        ['put', 'provide', 'put', 'provide']
-      )
+      assert.deepEqual(await counts(), [2, 5])
     })
 
     it('rejects when the name is not provided or is invalid', async () => {

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
+import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { hostKey } from '../../protocols/directory/keys.ts'
-import { signRecord } from '../../protocols/overlay/record.ts'
 import { createDirectory } from '../../src/directory/directory.ts'
 import type { Directory } from '../../src/directory/types.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { Loopback, until } from '../network/loopback.ts'
+import { FakeView } from './table.ts'
 
 const HOUR = 3_600_000
 
@@ -23,18 +24,18 @@ async function recordOf(
     expires: Date.now() + HOUR,
     ...change
   }
-  return signRecord(record, (bytes) => host.sign(bytes))
+  return { record, blob: await signHostRecord(record, (bytes) => host.sign(bytes)) }
 }
 
 describe('the directory on a real DHT', () => {
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
 
-  async function directoryOf(network: Libp2pNetwork, signed = recordOf(network)): Promise<Directory> {
-    const record = await signed
+  async function directoryOf(network: Libp2pNetwork): Promise<Directory> {
     const { host, routing } = network
-    const schedule = { retryAfter: 200, renewAfter: HOUR, gap: 5 }
-    const directory = createDirectory({ host, routing, clock: systemClock, ownRecord: () => record, schedule })
+    const schedule = { retryAfter: 200, gap: 5 }
+    const membership = new FakeView(host.peer, host.addresses())
+    const directory = createDirectory({ host, routing, clock: systemClock, membership, schedule })
     directory.start()
     return directory
   }
@@ -47,14 +48,12 @@ describe('the directory on a real DHT', () => {
 
   it('works with two nodes [fast]', async () => {
     const [a, b] = await loopback.startMany(2)
-    const signed = recordOf(a!)
-    const [atA, atB] = [await directoryOf(a!, signed), await directoryOf(b!)]
+    const [atA, atB] = [await directoryOf(a!), await directoryOf(b!)]
     atA.provide('worker')
     await atA.provided('worker')
-    const { record } = await signed
     // Kademlia does not acknowledge announcements, so this one may still be in flight.
     await until(async () => (await collect(atB, 'worker')).size > 0)
-    assert.deepEqual(await collect(atB, 'worker'), new Map([[a!.host.peer, record.addresses]]))
+    assert.deepEqual(await collect(atB, 'worker'), new Map([[a!.host.peer, a!.host.addresses()]]))
     assert.deepEqual(await collect(atB, 'nobody'), new Map())
     assert.deepEqual(await collect(atA, 'worker'), new Map(), 'not itself')
     for (const directory of [atA, atB]) directory.stop()
@@ -80,11 +79,11 @@ describe('the directory on a real DHT', () => {
     forger!.routing.validate('/phoenix-host/', async () => true)
     const good = await recordOf(a!)
     assert.ok((await a!.routing.put(hostKey(a!.host.peer), good.blob)) > 0)
-    const signedByForger = await signRecord({ ...good.record, addresses: ['/ip4/6.6.6.6/tcp/6'] }, (bytes) =>
+    const signedByForger = await signHostRecord({ ...good.record, addresses: ['/ip4/6.6.6.6/tcp/6'] }, (bytes) =>
       forger!.host.sign(bytes)
     )
     const forgeries: Array<[string, string, Uint8Array]> = [
-      ['signed by another', a!.host.peer, signedByForger.blob],
+      ['signed by another', a!.host.peer, signedByForger],
       ['of another peer', a!.host.peer, (await recordOf(forger!)).blob],
       ['expired', forger!.host.peer, (await recordOf(forger!, { expires: Date.now() - 1 })).blob],
       ['immortal', forger!.host.peer, (await recordOf(forger!, { expires: Date.now() + 48 * HOUR })).blob],

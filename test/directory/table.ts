@@ -1,14 +1,17 @@
+import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { signRecord } from '../../protocols/overlay/record.ts'
 import type { Clock, Host, Timer } from '../../src/base/ports.ts'
 import type { ProviderTable } from '../../src/directory/types.ts'
+import type { Member, MemberRecord, MembershipEvent } from '../../src/membership/core/types.ts'
 
 /** A manually advanced clock. */
 export class ManualClock implements Clock {
   #now = 0
   #timers: Array<{ at: number; fn: () => void }> = []
 
-  now = () => 1_800_000_000_000 + this.#now
+  /** Time that only the wall clock has seen. */
+  slept = 0
+  now = () => 1_800_000_000_000 + this.#now + this.slept
   monotonic = () => this.#now
   endOfIteration = (fn: () => void) => void this.after(0, fn)
 
@@ -77,6 +80,30 @@ export class TableInMemory implements ProviderTable {
   }
 }
 
+/** A view of eight members, whose changes a test reports. */
+export class FakeView {
+  self: MemberRecord
+  joins = 1
+  emit: (event: MembershipEvent) => void = () => {}
+
+  constructor(peer: string, addresses: readonly string[] = []) {
+    this.self = { peer, name: 'test', region: undefined, zone: undefined, addresses, incarnation: 1 }
+  }
+
+  members(): Member[] {
+    return Array.from({ length: 8 }, (_, i) => this.memberOf(`member-${i}`))
+  }
+
+  memberOf(peer: string, incarnation = 1): Member {
+    return { record: { ...this.self, peer, incarnation }, state: 'alive', version: 0, entries: new Map() }
+  }
+
+  subscribe(listener: (event: MembershipEvent) => void): () => void {
+    this.emit = listener
+    return () => {}
+  }
+}
+
 /** A fake host that signs with its name, which is enough to detect forgery here. */
 export const hostOf = (peer: string): Host =>
   ({
@@ -96,7 +123,7 @@ export async function blobOf(peer: string, expires: number, signer = peer): Prom
     incarnation: 1,
     expires
   }
-  return (await signRecord(record, async () => new TextEncoder().encode(signer))).blob
+  return signHostRecord(record, async () => new TextEncoder().encode(signer))
 }
 
 export const unreachable = new MeshError('ERR_PEER_UNREACHABLE', 'nobody is there')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
+import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { hostKey } from '../../protocols/directory/keys.ts'
 import type { MeshError } from '../../protocols/errors.ts'
-import { signRecord } from '../../protocols/overlay/record.ts'
 import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
 import { type HostProcess, hostProcess } from '../kit/host-process.ts'
@@ -108,7 +108,7 @@ describe('twenty nodes with views of five members [slow]', () => {
       const record = { peer: home.peerId, name: 'honest', region: undefined, zone: undefined }
       const elsewhere = { ...record, addresses: ['/ip4/127.0.0.1/tcp/9'], incarnation: Date.now() + 1_000_000 }
       const forge = (expires: number, peer = home.peerId) =>
-        signRecord({ ...elsewhere, peer, expires }, (bytes) => host.sign(bytes))
+        signHostRecord({ ...elsewhere, peer, expires }, (bytes) => host.sign(bytes))
       // On a busy machine the DHT may time out.
       const put = async (under: string, blob: Uint8Array): Promise<number> => {
         for (;;) {
@@ -119,10 +119,10 @@ describe('twenty nodes with views of five members [slow]', () => {
           }
         }
       }
-      assert.equal(await put(key, (await forge(Date.now() + 60_000)).blob), 0, 'signed by another')
+      assert.equal(await put(key, await forge(Date.now() + 60_000)), 0, 'signed by another')
       const own = hostKey(host.peer)
-      assert.equal(await put(own, (await forge(Date.now() - 1, host.peer)).blob), 0, 'expired')
-      assert.ok((await put(own, (await forge(Date.now() + 60_000, host.peer)).blob)) > 0, 'its own')
+      assert.equal(await put(own, await forge(Date.now() - 1, host.peer)), 0, 'expired')
+      assert.ok((await put(own, await forge(Date.now() + 60_000, host.peer))) > 0, 'its own')
       assert.deepEqual(await routing.get(key), genuine)
       // Any peer can claim to provide a name. A caller finds no agent there and tries the next provider.
       await routing.provide('/phoenix-agent/honest')

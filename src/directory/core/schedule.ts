@@ -2,8 +2,6 @@
 
 /** All durations are in ms. */
 export interface ScheduleOptions {
-  /** Time between two announcements of one name. */
-  renewAfter: number
   /** Delay after a failed announcement. */
   retryAfter: number
   /** Minimum time between the starts of any two announcements, so that many names cause no burst. */
@@ -13,64 +11,66 @@ export interface ScheduleOptions {
 }
 
 /**
- * Each name is either running or in one of three queues. Each queue has a constant delay, so insertion order is due
- * order and every operation is O(1).
+ * A name that is due waits in one of three queues. Each queue has a constant delay, so insertion order is due order and
+ * every operation is O(1).
  */
 export class AnnouncementSchedule {
   readonly #options: ScheduleOptions
   readonly #fresh = new Map<string, number>()
+  readonly #renewals = new Map<string, number>()
   readonly #failed = new Map<string, number>()
-  readonly #later = new Map<string, number>()
-  readonly #running = new Set<string>()
-  /** Names withdrawn while their announcement was in flight. */
-  readonly #withdrawn = new Set<string>()
+  /** In the order of precedence. */
+  readonly #queues = [this.#fresh, this.#renewals, this.#failed]
+  #running = 0
   #nextStart = 0
 
   constructor(options: ScheduleOptions) {
     this.#options = options
   }
 
-  get size(): number {
-    return this.#fresh.size + this.#failed.size + this.#later.size + this.#running.size - this.#withdrawn.size
+  add(name: string, now: number): void {
+    this.#enqueue(this.#fresh, name, now)
   }
 
-  add(name: string, now: number): void {
-    this.#withdrawn.delete(name)
-    if (this.#running.has(name) || this.#failed.has(name) || this.#later.has(name) || this.#fresh.has(name)) return
-    this.#fresh.set(name, now)
+  renew(name: string, now: number): void {
+    this.#enqueue(this.#renewals, name, now)
+  }
+
+  retry(name: string, now: number): void {
+    this.#enqueue(this.#failed, name, now + this.#options.retryAfter)
+  }
+
+  /** A name that already waits keeps its place, so frequent renewals starve none. */
+  #enqueue(queue: Map<string, number>, name: string, due: number): void {
+    if (!this.#queues.some((other) => other.has(name))) queue.set(name, due)
   }
 
   remove(name: string): void {
-    for (const queue of [this.#fresh, this.#failed, this.#later]) queue.delete(name)
-    if (this.#running.has(name)) this.#withdrawn.add(name)
+    for (const queue of this.#queues) queue.delete(name)
   }
 
-  /** Marks the next due name as running and returns it, or undefined if none may start now. */
+  /** Returns the next due name, or undefined if none may start now. Call `done` when its announcement has ended. */
   take(now: number): string | undefined {
-    if (now < this.#nextStart || this.#running.size >= this.#options.concurrency) return undefined
-    // New names come first, then renewals, then retries.
-    for (const queue of [this.#fresh, this.#later, this.#failed]) {
+    if (now < this.#nextStart || this.#running >= this.#options.concurrency) return undefined
+    for (const queue of this.#queues) {
       const [head] = queue
       if (head === undefined || head[1] > now) continue
       queue.delete(head[0])
-      this.#running.add(head[0])
+      this.#running++
       this.#nextStart = now + this.#options.gap
       return head[0]
     }
     return undefined
   }
 
-  /** The announcement that `take` started has ended. */
-  done(name: string, succeeded: boolean, now: number): void {
-    if (!this.#running.delete(name) || this.#withdrawn.delete(name)) return
-    if (succeeded) this.#later.set(name, now + this.#options.renewAfter)
-    else this.#failed.set(name, now + this.#options.retryAfter)
+  done(): void {
+    this.#running--
   }
 
   /** When `take` can next succeed. Undefined if the queues are empty or the concurrency limit is reached. */
   nextDue(): number | undefined {
-    if (this.#running.size >= this.#options.concurrency) return undefined
-    const heads = [this.#fresh, this.#failed, this.#later].flatMap(([head]) => (head === undefined ? [] : [head[1]]))
+    if (this.#running >= this.#options.concurrency) return undefined
+    const heads = this.#queues.flatMap(([head]) => (head === undefined ? [] : [head[1]]))
     return heads.length === 0 ? undefined : Math.max(this.#nextStart, Math.min(...heads))
   }
 }

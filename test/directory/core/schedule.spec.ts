@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { AnnouncementSchedule } from '../../../src/directory/core/schedule.ts'
 
-const OPTIONS = { renewAfter: 1_000, retryAfter: 100, gap: 10, concurrency: 2 }
+const OPTIONS = { retryAfter: 100, gap: 10, concurrency: 2 }
 
 describe('the schedule of announcements', () => {
   it('respects the gap and the concurrency limit', () => {
@@ -14,89 +14,65 @@ describe('the schedule of announcements', () => {
     assert.equal(schedule.take(10), 'b')
     assert.equal(schedule.take(1_000), undefined)
     assert.equal(schedule.nextDue(), undefined)
-    schedule.done('a', true, 1_000)
+    schedule.done()
     assert.equal(schedule.take(1_000), 'c')
   })
 
-  it('renews after a success, retries sooner after a failure', () => {
+  it('delays a retry', () => {
     const schedule = new AnnouncementSchedule(OPTIONS)
-    schedule.add('a', 0)
-    schedule.take(0)
-    schedule.done('a', false, 50)
+    schedule.retry('a', 50)
     assert.equal(schedule.nextDue(), 150)
+    assert.equal(schedule.take(149), undefined)
     assert.equal(schedule.take(150), 'a')
-    schedule.done('a', true, 200)
-    assert.equal(schedule.nextDue(), 1_200)
   })
 
   it('announces new names before renewals', () => {
     const schedule = new AnnouncementSchedule(OPTIONS)
-    schedule.add('old', 0)
-    schedule.take(0)
-    schedule.done('old', true, 0)
+    schedule.renew('old', 0)
     schedule.add('new', 2_000)
     assert.equal(schedule.take(2_000), 'new')
   })
 
-  it('withdraws and re-adds names, even while in flight', () => {
+  it('reaches every name, although rounds begin faster than they end', () => {
     const schedule = new AnnouncementSchedule(OPTIONS)
-    schedule.add('a', 0)
-    schedule.take(0)
-    schedule.remove('a')
-    assert.equal(schedule.size, 0)
-    schedule.done('a', true, 1)
-    assert.equal(schedule.nextDue(), undefined)
-    schedule.add('a', 2)
-    schedule.take(10)
-    schedule.remove('a')
-    schedule.add('a', 11)
-    schedule.done('a', true, 12)
-    assert.equal(schedule.nextDue(), 1_012)
+    const names = ['a', 'b', 'c', 'd']
+    const taken = names.map((_, i) => {
+      for (const name of names) schedule.renew(name, 10 * i)
+      const name = schedule.take(10 * i)
+      schedule.done()
+      return name
+    })
+    assert.deepEqual(taken, names)
   })
 
-  it('spreads 10,000 announcements evenly and renews each in time [slow]', () => {
-    const schedule = new AnnouncementSchedule({ renewAfter: 1_800_000, retryAfter: 5_000, gap: 50, concurrency: 4 })
-    for (let i = 0; i < 10_000; i++) schedule.add(`agent-${i}`, 0)
-    const last = new Map<string, number>()
-    let widest = 0
-    for (let now = schedule.nextDue()!; now < 7_200_000; now = schedule.nextDue()!) {
-      const name = schedule.take(now)!
-      widest = Math.max(widest, now - (last.get(name) ?? now))
-      last.set(name, now)
-      schedule.done(name, true, now + 40)
-    }
-    assert.equal(last.size, 10_000)
-    assert.ok(widest < 3_600_000, `${widest} ms between two announcements of a name`)
-  })
-
-  it('keeps every name that was added and not removed, whatever happens (property)', () => {
+  it('returns each name that is due and was not removed exactly once (property)', () => {
     const step = fc.record({
-      kind: fc.constantFrom('add', 'remove', 'take', 'ok', 'fail'),
+      kind: fc.constantFrom('add', 'renew', 'retry', 'remove', 'take'),
       name: fc.constantFrom('a', 'b', 'c')
     })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const schedule = new AnnouncementSchedule(OPTIONS)
-        const wanted = new Set<string>()
-        const running = new Set<string>()
+        const due = new Set<string>()
         let now = 0
+        const take = (): void => {
+          const taken = schedule.take(now)
+          if (taken === undefined) return
+          assert.ok(due.delete(taken))
+          schedule.done()
+        }
         for (const { kind, name } of steps) {
           now += 5
-          if (kind === 'add') {
-            wanted.add(name)
-            schedule.add(name, now)
-          } else if (kind === 'remove') {
-            wanted.delete(name)
-            schedule.remove(name)
-          } else if (kind === 'take') {
-            const taken = schedule.take(now)
-            if (taken === undefined) continue
-            assert.ok(wanted.has(taken) && !running.has(taken))
-            running.add(taken)
-            assert.ok(running.size <= OPTIONS.concurrency)
-          } else if (running.delete(name)) schedule.done(name, kind === 'ok', now)
-          assert.equal(schedule.size, wanted.size)
+          if (kind === 'take') take()
+          else schedule[kind](name, now)
+          if (kind === 'remove') due.delete(name)
+          else if (kind !== 'take') due.add(name)
         }
+        for (let next = schedule.nextDue(); next !== undefined; next = schedule.nextDue()) {
+          now = Math.max(now, next)
+          take()
+        }
+        assert.equal(due.size, 0)
       })
     )
   })

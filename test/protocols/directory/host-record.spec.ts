@@ -3,11 +3,11 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import fc from 'fast-check'
 import { MAX_HOST_RECORD_LIFETIME } from '../../../protocols/directory/constants.ts'
-import { newestHostRecord, readHostRecord } from '../../../protocols/directory/host-record.ts'
+import { newestHostRecord, readHostRecord, signHostRecord } from '../../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../../protocols/directory/keys.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { OverlayRecord } from '../../../protocols/overlay/messages.ts'
-import { signRecord } from '../../../protocols/overlay/record.ts'
+import { signRecord, verifySignedRecord } from '../../../protocols/overlay/record.ts'
 
 const NOW = 1_800_000_000_000
 
@@ -16,7 +16,7 @@ describe('host records', () => {
   let sign: (bytes: Uint8Array) => Promise<Uint8Array>
   const verify = async (peer: string, bytes: Uint8Array, signature: Uint8Array) =>
     (await peerIdFromString(peer).publicKey?.verify(bytes, signature)) ?? false
-  const blobOf = async (change: Partial<OverlayRecord> = {}) => (await signRecord({ ...record, ...change }, sign)).blob
+  const blobOf = async (change: Partial<OverlayRecord> = {}) => signHostRecord({ ...record, ...change }, sign)
 
   before(async () => {
     const key = await generateKeyPair('Ed25519')
@@ -31,6 +31,12 @@ describe('host records', () => {
       incarnation: 5,
       expires: NOW + 1_000
     }
+  })
+
+  it('cannot be exchanged with member records', async () => {
+    const { blob } = await signRecord(record, sign)
+    await assert.rejects(readHostRecord(hostKey(record.peer), blob, NOW, verify), { code: 'ERR_UNTRUSTED' })
+    await assert.rejects(verifySignedRecord(await blobOf(), verify), { code: 'ERR_UNTRUSTED' })
   })
 
   it('are read under the key of the peer that signed them', async () => {
