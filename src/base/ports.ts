@@ -154,7 +154,7 @@ export interface Host {
   hangUp(peer: string, options?: { isSilent?: boolean }): Promise<void>
   /** Closes a connection that the mesh no longer needs, unless the host uses it, for example for relaying. */
   hangUpIfUnused(peer: string): Promise<void>
-  /** Adds addresses from membership or the directory to the address book. */
+  /** Adds addresses from the overlay or the directory to the address book. */
   learn(peer: string, addresses: readonly string[]): void
   connected(): string[]
   isConnected(peer: string): boolean
@@ -183,7 +183,9 @@ export interface Host {
   roundTrip?: (peer: string) => number | undefined
   /** Set by the node. Returns the distance in ms, by which the host chooses relays. */
   distance?: (peer: string) => number | undefined
-  /** Set by the node. The host keeps the addresses of members, and may forget those of other unconnected peers. */
+  /** Set by membership. The host reads a member's addresses when it needs them, so an unconnected member costs it nothing. */
+  memberAddresses?: (peer: string) => readonly string[] | undefined
+  /** Set by the node. */
   isMember?: (peer: string) => boolean
   /**
    * Set by a node that checks certificates. Await it before using anything that `peer` signed and others passed on. It

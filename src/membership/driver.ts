@@ -100,6 +100,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
       foreign: (peer) => this.#handle({ kind: 'disconnected', peer })
     })
     this.#machine.traffic = this.#links
+    host.memberAddresses = (peer) => this.member(peer)?.record.addresses
     host.onNetworkChange = () => this.#handle({ kind: 'network-changed' })
   }
 
@@ -388,9 +389,6 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         break
       case 'duplicate':
         this.#duplicate(effect)
-        break
-      case 'learn':
-        this.#init.host.learn(effect.peer, effect.addresses)
         break
       case 'dial':
         void this.#dial(effect.target)

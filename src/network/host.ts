@@ -1,7 +1,6 @@
 /** Implements the Host port on a libp2p node: connections, streams, addresses and signatures. */
 
 import { type Connection, KEEP_ALIVE, type Libp2p, type PeerId, type Stream } from '@libp2p/interface'
-import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../protocols/errors.ts'
 import type {
   Channel,
@@ -27,10 +26,11 @@ import { redialLostRelays } from './dialing/lost-relays.ts'
 import type { NameResolver } from './dialing/name-resolver.ts'
 import { Races, type RedialOutcome } from './dialing/races.ts'
 import { Routes } from './dialing/routes.ts'
-import { PeerTransports, transportOf } from './dialing/transports.ts'
+import { rankOf, transportOf } from './dialing/transports.ts'
 import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
 import type { HostLimits } from './limits.ts'
 import { roundTripOf } from './patches/internals.ts'
+import { type MemoryPeerStore, parseLeniently } from './patches/memory-peer-store.ts'
 import { stopLibp2p } from './patches/shutdown.ts'
 
 /** Addresses accepted per call of `learn`. Relayed ones have their own limit, so that direct ones cannot crowd them out. */
@@ -50,6 +50,8 @@ const ADDRESS_EVENTS = [
 ] as const
 const ADDRESS_CACHE_MS = 5_000
 
+type HostServices = { detours: DetourConnector; memoryPeerStore: MemoryPeerStore }
+
 export class Libp2pHost implements Host {
   readonly peer: string
   onConnect: (peer: string) => void = () => {}
@@ -57,6 +59,7 @@ export class Libp2pHost implements Host {
   roundTrip: (peer: string) => number | undefined = () => undefined
   distance: (peer: string) => number | undefined = () => undefined
   isMember: (peer: string) => boolean = () => false
+  memberAddresses: (peer: string) => readonly string[] | undefined = () => undefined
   refusalBy: (peer: string) => string | undefined = () => undefined
   levelRefusal: (peer: string) => MeshError | undefined = () => undefined
   /** Whether the gate or certificate admission forbids a peer whose latest IP address is `ip`. */
@@ -86,14 +89,15 @@ export class Libp2pHost implements Host {
   readonly #handled = new Set<string>()
   /** Cache for `transportTo`, which runs per message. Invalidated when the peer's connections change. */
   readonly #transports = new Map<string, ConnectionTransport>()
-  readonly #offers: PeerTransports
+  readonly #store: MemoryPeerStore
   /** Mirrors libp2p's list to avoid converting every PeerId to a string on each call. */
   readonly #connected = new Set<string>()
   #unwatch: (() => void) | undefined
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
-  constructor(libp2p: Libp2p, identity: Identity, limits: HostLimits, detours: DetourConnector, names: NameResolver) {
+  constructor(libp2p: Libp2p<HostServices>, identity: Identity, limits: HostLimits, names: NameResolver) {
+    const { detours, memoryPeerStore: store } = libp2p.services
     this.#libp2p = libp2p
     this.#detours = detours
     this.#search = new DetourSearch(detours, limits.dialTimeout)
@@ -108,7 +112,8 @@ export class Libp2pHost implements Host {
     this.#replacer = new ConnectionReplacer(libp2p, this.#monitor, this.#races, limits.failureTimeout)
     this.#upgrades = new DirectUpgrades(libp2p, this.#races, this)
     redialLostRelays(libp2p, this.#races, limits.relays)
-    this.#offers = new PeerTransports(libp2p)
+    this.#store = store
+    store.memberAddresses = (peer) => this.memberAddresses(peer)
     this.peer = identity.peer
     libp2p.addEventListener('peer:connect', (event) => {
       const peer = event.detail.toString()
@@ -286,26 +291,25 @@ export class Libp2pHost implements Host {
 
   transportTo(peer: string): ConnectionTransport | undefined {
     const known = this.#transports.get(peer)
-    if (known !== undefined) return known
-    const connection = this.#dialer.isValid(peer) ? this.#dialer.connection(this.#dialer.idOf(peer)) : undefined
+    if (known !== undefined || !this.#connected.has(peer)) return known
+    const connection = this.#dialer.connection(this.#dialer.idOf(peer))
     if (connection === undefined) return undefined
     const transport = transportOf(connection.remoteAddr.toString())
     this.#transports.set(peer, transport)
     return transport
   }
 
-  /** Drops what is cached about a peer that was removed from the peer store. */
+  /** Called for a peer that was removed from the peer store. A member may be reachable only by a route that has worked. */
   forget(peer: string): void {
-    this.#offers.forget(peer)
-    this.#routes.paths.forget(peer)
+    if (!this.isMember(peer)) this.#routes.paths.forget(peer)
   }
 
   offers(peer: string): readonly ConnectionTransport[] {
-    return this.#offers.of(peer)
+    return [...new Set(this.#store.addressesOf(peer).map(transportOf))].sort((a, b) => rankOf(a) - rankOf(b))
   }
 
   connections(peer: string): OpenConnection[] {
-    if (!this.#dialer.isValid(peer)) return []
+    if (!this.#connected.has(peer)) return []
     const open = this.#libp2p.getConnections(this.#dialer.idOf(peer)).filter(({ status }) => status === 'open')
     return open.map((connection) => ({
       transport: transportOf(connection.remoteAddr.toString()),
@@ -321,13 +325,8 @@ export class Libp2pHost implements Host {
     return this.#identity.privateKey.sign(bytes)
   }
 
-  async verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean> {
-    try {
-      const { publicKey } = this.#dialer.idOf(peer)
-      return publicKey !== undefined && (await verifySignature(publicKey, bytes, signature))
-    } catch {
-      return false
-    }
+  verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean> {
+    return verifySignature(peer, bytes, signature)
   }
 
   #channel(stream: Stream, { remotePeer, remoteAddr }: Connection): StreamChannel {
@@ -371,12 +370,4 @@ function failedAddresses(cause: unknown): string {
 
 function isCircuit(address: string): boolean {
   return address.includes('/p2p-circuit')
-}
-
-function parseLeniently(address: string): Multiaddr[] {
-  try {
-    return [multiaddr(address)]
-  } catch {
-    return []
-  }
 }

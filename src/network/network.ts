@@ -159,7 +159,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const heard = guardGossip(libp2p.services.gossip, gate)
   reopenGossipStreams(libp2p, libp2p.services.gossip)
   answerRequestsOnce(libp2p.services.gossip)
-  const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours, names)
+  const host = new Libp2pHost(libp2p, options.identity, limits, names)
   const { admission, levelCheck } = libp2p.services
   levelCheck.attach(libp2p, libp2p.services.gossip.protocols)
   libp2p.services.rejoining.attach(libp2p)
@@ -168,7 +168,6 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   host.levelRefusal = admission.levelRefusal = (peer) => levelCheck.refusalOf(peer)
   host.forbids = (peer, ip) => !gate.permitsAddress(ip, peer) || admission.forbids(peer)
   discovery.attach(libp2p, (peer) => host.isMember(peer))
-  libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
   libp2p.services.pruner.onPruned = (peer) => host.forget(peer)
   libp2p.addEventListener('connection:open', ({ detail }) => {
     unpoolPeerId(detail.remotePeer)

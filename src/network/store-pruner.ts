@@ -23,11 +23,10 @@ const RECORD_PREFIX = '/dht/record/'
  * Bounds libp2p's in-memory datastore. libp2p expires a peer or a DHT record only when it reads that entry again, which
  * never happens after the peer has left for good.
  *
- * A peer stays while it is connected, a member of the mesh, or referenced by the DHT. Of the others, only the most
- * recently active stay.
+ * A peer stays while it is connected or referenced by the DHT. Of the others, only the most recently active stay.
+ * A member needs no entry, because its record has its addresses.
  */
 export class StorePruner implements Startable {
-  isMember: (peer: string) => boolean = () => false
   onPruned: (peer: string) => void = () => {}
   readonly #components: StorePrunerComponents
   readonly #clock: Clock
@@ -50,7 +49,7 @@ export class StorePruner implements Startable {
     events.addEventListener('peer:disconnect', ({ detail }) => {
       this.#touch(detail.toString())
       // This fails if the peer was never stored.
-      this.#forgetMeshProtocols(detail).catch(() => {})
+      this.#disconnected(detail).catch(() => {})
     })
   }
 
@@ -74,12 +73,15 @@ export class StorePruner implements Startable {
   /**
    * The names of the mesh's protocols are the largest part of a peer's entry, and identify sends them again on the next
    * connection. Other protocols stay, because libp2p searches the store for relays.
+   *
+   * The addresses are written again, so that a member which leaves the view after a long connection can still be dialled.
    */
-  async #forgetMeshProtocols(peer: PeerId): Promise<void> {
+  async #disconnected(peer: PeerId): Promise<void> {
     const { peerStore, connectionManager } = this.#components
-    const { protocols } = await peerStore.get(peer)
+    const { addresses, protocols } = await peerStore.get(peer)
     if (connectionManager.getConnections(peer).length > 0) return
     await peerStore.patch(peer, { protocols: protocols.filter((name) => !name.startsWith(MESH_PROTOCOL_PREFIX)) })
+    await peerStore.merge(peer, { addresses })
   }
 
   async sweep(now: number): Promise<void> {
@@ -96,7 +98,7 @@ export class StorePruner implements Startable {
     const providers = new Set<string>()
     for await (const key of datastore.queryKeys({ prefix: PROVIDER_PREFIX })) providers.add(key.baseNamespace())
     const isUnused = (peer: string): boolean =>
-      !this.isMember(peer) && !providers.has(peer) && connectionManager.getConnections(parsePeer(peer)).length === 0
+      !providers.has(peer) && connectionManager.getConnections(parsePeer(peer)).length === 0
 
     for (const peer of [...this.#peers.keys()].filter(isUnused).slice(0, -RECENT_PEERS)) {
       const id = parsePeer(peer)

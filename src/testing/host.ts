@@ -45,6 +45,7 @@ export class SimulatedHost implements Host, Endpoint {
   onDisconnect: (peer: string) => void = () => {}
   onNetworkChange: () => void = () => {}
   roundTrip?: (peer: string) => number | undefined
+  memberAddresses?: (peer: string) => readonly string[] | undefined
   /** Hook for the simulated broadcast. Called before `onConnect`. */
   onAttached: (peer: string) => void = () => {}
   onDetached: (peer: string) => void = () => {}
@@ -54,6 +55,8 @@ export class SimulatedHost implements Host, Endpoint {
   readonly #clock: StoppableClock
   readonly #handlers = new Map<string, (channel: Channel) => void>()
   readonly #addressBook = new Map<string, readonly string[]>()
+  /** The lists from member records that the address book has taken in. */
+  readonly #announced = new WeakSet<readonly string[]>()
   readonly #connections = new SimulatedConnections()
   readonly #dialling = new Map<string, Promise<SimulatedConnection | 'refused'>>()
   /** The pending calls of `reconnect`, and the unanswered dials. */
@@ -190,8 +193,18 @@ export class SimulatedHost implements Host, Endpoint {
 
   learn(peer: string, addresses: readonly string[]): void {
     // A real host keeps the addresses that it has learnt, so an outdated one does not hide a newer one.
-    const isOutdated = parseAddress(addresses[0]).moves < parseAddress(this.#addressBook.get(peer)?.[0]).moves
+    const isOutdated = parseAddress(addresses[0]).moves < parseAddress(this.#addressOf(peer)).moves
     if (addresses.length > 0 && !isOutdated) this.#addressBook.set(peer, [...addresses])
+  }
+
+  /** The address that was learnt last. A member's record counts once, so it does not hide the address of a clone. */
+  #addressOf(peer: string): string | undefined {
+    const announced = this.memberAddresses?.(peer)
+    if (announced !== undefined && !this.#announced.has(announced)) {
+      this.#announced.add(announced)
+      this.learn(peer, announced)
+    }
+    return this.#addressBook.get(peer)?.[0]
   }
 
   connected(): string[] {
@@ -207,7 +220,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   offers(peer: string): readonly ConnectionTransport[] {
-    return this.#addressBook.has(peer) ? this.#environment.medium.conditions.transports : []
+    return this.#addressOf(peer) !== undefined ? this.#environment.medium.conditions.transports : []
   }
 
   connections(peer: string): OpenConnection[] {
@@ -319,10 +332,10 @@ export class SimulatedHost implements Host, Endpoint {
   /** Simulates one round trip for the key exchange, then establishes the connection. */
   async #dial(peer: string, transport: ConnectionTransport): Promise<SimulatedConnection | 'refused'> {
     const { medium, hosts, machines, connections } = this.#environment
-    if (!this.#addressBook.has(peer)) throw unreachable(peer, 'no address known')
+    if (this.#addressOf(peer) === undefined) throw unreachable(peer, 'no address known')
     const to = hosts.get(peer)?.label
     await this.#elapse(2 * medium.latency(this.label, to) + medium.retransmissions(0, this.label, to))
-    const address = parseAddress(this.#addressBook.get(peer)?.[0])
+    const address = parseAddress(this.#addressOf(peer))
     const addressed = machines.get(address.label)
     const listener = addressed?.peer === peer ? addressed : hosts.get(peer)
     if (

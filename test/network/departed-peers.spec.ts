@@ -25,7 +25,7 @@ describe('libp2p state of departed peers', () => {
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
 
-  it('is pruned, except for members, connected peers and the 128 most recent', async () => {
+  it('is pruned, except for connected peers and the 128 most recent, while members keep their addresses', async () => {
     const [node, connected] = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
     const { peerStore } = node.libp2p
     await until(() => peerStore.has(connected.peerId))
@@ -33,15 +33,40 @@ describe('libp2p state of departed peers', () => {
     const peers: PeerId[] = []
     for (let i = 0; i < 140; i++) peers.push((await loadIdentity()).peerId)
     for (const peer of peers) await peerStore.merge(peer, { multiaddrs })
-    node.host.isMember = (peer) => peer === String(peers[0])
+    node.host.memberAddresses = (peer) => (peer === String(peers[0]) ? multiaddrs.map(String) : undefined)
 
     await sweepAfter(node, 0)
     assert.equal((await peerStore.all()).length, 141)
     await sweepAfter(node, 61_000)
     const kept = (await peerStore.all()).map(({ id }) => String(id))
-    assert.deepEqual(kept.sort(), [connected.peerId, peers[0], ...peers.slice(-128)].map(String).sort())
+    assert.deepEqual(kept.sort(), [connected.peerId, ...peers.slice(-128)].map(String).sort())
     assert.deepEqual(node.host.offers(String(peers[1])), [])
     assert.deepEqual(node.host.offers(String(peers[0])), ['tcp'])
+  })
+
+  it('is not created for a member until it is dialled, at the addresses of its current record', async () => {
+    const [node, member] = [await loopback.start(LOOPBACK), await loopback.start(LOOPBACK)]
+    let addresses = ['nonsense', '/ip4/127.0.0.1/udp/1/quic-v1']
+    node.host.memberAddresses = (peer) => (peer === member.host.peer ? addresses : undefined)
+    const known = await node.libp2p.peerStore.getInfo(member.peerId)
+    assert.deepEqual(known.multiaddrs.map(String), [addresses[1]])
+    addresses = ['nonsense', ...member.host.addresses()]
+    assert.deepEqual(node.host.offers(member.host.peer), ['tcp'])
+    assert.deepEqual(await node.libp2p.peerStore.all(), [])
+    assert.equal(await node.host.dial(member.host.peer), member.host.peer)
+  })
+
+  it('keeps the last announced addresses of a contact that has left the view', async () => {
+    const [node, member] = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
+    const stored = async (): Promise<string[]> =>
+      (await node.libp2p.peerStore.getInfo(member.peerId)).multiaddrs.map(String)
+    await until(() => node.libp2p.peerStore.has(member.peerId))
+    const announced = '/ip4/127.0.0.1/udp/1/quic-v1'
+    node.host.memberAddresses = () => [announced]
+    await node.libp2p.hangUp(member.peerId)
+    await new Promise(setImmediate)
+    node.host.memberAddresses = () => undefined
+    assert.ok((await stored()).includes(announced))
   })
 
   it('keeps addresses but not mesh protocols, which return with the peer', async () => {

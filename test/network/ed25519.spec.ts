@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { generateKeyPair } from '@libp2p/crypto/keys'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { cacheSigningKey, verifySignature } from '../../src/network/crypto/ed25519.ts'
 
 describe('Ed25519', () => {
@@ -19,10 +20,10 @@ describe('Ed25519', () => {
     const altered = Uint8Array.from(signature, (byte, i) => (i === 7 ? byte ^ 1 : byte))
     for (let round = 0; round < 55; round++) {
       const verdicts = await Promise.all([
-        verifySignature(key.publicKey, data, signature),
-        verifySignature(key.publicKey, data, altered),
-        verifySignature(key.publicKey, data.subarray(1), signature),
-        verifySignature(other.publicKey, data, signature)
+        verifySignature(String(peerIdFromPrivateKey(key)), data, signature),
+        verifySignature(String(peerIdFromPrivateKey(key)), data, altered),
+        verifySignature(String(peerIdFromPrivateKey(key)), data.subarray(1), signature),
+        verifySignature(String(peerIdFromPrivateKey(other)), data, signature)
       ])
       assert.deepEqual(verdicts, [true, false, false, false])
     }

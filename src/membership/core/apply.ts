@@ -23,7 +23,6 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
   if (member === undefined || item.incarnation !== member.incarnation) return
   if (item.record !== undefined && item.record.record.expires > member.record.expires) {
     member.signed = item.record
-    view.learn(member)
     view.queueUpdate(member.peer, { from, record: true })
   }
   applyClaim(view, member, item, item.accuser, from)

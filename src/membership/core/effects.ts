@@ -58,9 +58,7 @@ export type MembershipEffect =
   | { kind: 'sign'; incarnation: number }
   /** Another process at these addresses runs with our identity. */
   | { kind: 'duplicate'; action: 'continuing' | 'stopping'; addresses: readonly string[] }
-  /** A member's addresses, for the address book. */
-  | { kind: 'learn'; peer: string; addresses: readonly string[] }
-  /** `target` is a multiaddr or a PeerId in the address book. */
+  /** `target` is a multiaddr or a PeerId. */
   | { kind: 'dial'; target: string }
   /** Requests a `bootstrap` input. */
   | { kind: 'read-bootstrap' }

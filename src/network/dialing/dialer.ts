@@ -12,8 +12,8 @@ import { isDirect, relayOf, routeOf } from './known-paths.ts'
 import type { Races } from './races.ts'
 import { bestOf, transportOf } from './transports.ts'
 
-/** More than the largest membership view. */
-const MAX_CACHED_IDS = 1_024
+/** Only peers that are dialled or connected need an ID object. */
+const MAX_CACHED_IDS = 256
 
 /** Dials peers and addresses, with one dial in flight per target, which its callers share. */
 export class Dialer {

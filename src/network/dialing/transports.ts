@@ -1,6 +1,6 @@
-/** Classifies and ranks connections by transport, and tracks which transports each peer offers. */
+/** Classifies and ranks connections by transport. */
 
-import type { Connection, Libp2p } from '@libp2p/interface'
+import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { ConnectionTransport } from '../../base/ports.ts'
 
@@ -11,8 +11,6 @@ const ADDED_RANK = 2
 const NOT_TRANSPORTS = /^(?:ip[46].*|dns.*|p2p|certhash|sni|tls|noise|http-path)$/
 /** The addresses of the built-in transports, which need no parsing. */
 const BUILT_IN = /^\/[^/]+\/[^/]+\/(?:(tcp)\/\d+|udp\/\d+\/(quic)-v1)(?:\/p2p\/\w+)?$/
-/** At this limit the least recently updated peer is evicted. */
-const MAX_PEERS = 4_096
 
 /** An added transport has the name of the last transport protocol in its address, such as `ws` or `webtransport`. */
 export function transportOf(address: string): ConnectionTransport {
@@ -52,32 +50,4 @@ export function bestOf(connections: readonly Connection[], wanted?: ConnectionTr
     least = rank
   }
   return best
-}
-
-/** Synchronous cache of each peer's transports. The peer store is async, and this is read per message. */
-export class PeerTransports {
-  readonly #offers = new Map<string, readonly ConnectionTransport[]>()
-
-  constructor(libp2p: Libp2p) {
-    libp2p.addEventListener('peer:update', ({ detail: { peer } }) => {
-      const found = new Set(peer.addresses.map((address) => transportOf(address.multiaddr.toString())))
-      const id = peer.id.toString()
-      this.#offers.delete(id)
-      if (found.size === 0) return
-      const [oldest] = this.#offers.keys()
-      if (this.#offers.size >= MAX_PEERS) this.#offers.delete(oldest!)
-      this.#offers.set(
-        id,
-        [...found].sort((a, b) => rankOf(a) - rankOf(b))
-      )
-    })
-  }
-
-  forget(peer: string): void {
-    this.#offers.delete(peer)
-  }
-
-  of(peer: string): readonly ConnectionTransport[] {
-    return this.#offers.get(peer) ?? []
-  }
 }

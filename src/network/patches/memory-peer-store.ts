@@ -13,7 +13,7 @@ import {
   type TagOptions,
   type TypedEventTarget
 } from '@libp2p/interface'
-import { multiaddr } from '@multiformats/multiaddr'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import type { Clock } from '../../base/ports.ts'
 import { unpooled } from '../../base/unpooled.ts'
 import { unpoolPeerId } from './internals.ts'
@@ -24,7 +24,7 @@ export interface PeerStoreComponents {
   events: TypedEventTarget<Libp2pEvents>
 }
 
-/** libp2p's limits. An address expires an hour after it was last written, and members renew theirs twice as often. */
+/** libp2p's limits. An address expires an hour after it was last written. */
 const ADDRESS_LIFETIME_MS = 3_600_000
 const MAX_ADDRESSES = 100
 
@@ -43,8 +43,11 @@ interface Stored {
 /**
  * libp2p writes to its peer store for every stream that opens. The stock store takes a lock, then decodes, sorts and
  * encodes the peer's whole entry, even if nothing changes. Here each write is synchronous and therefore atomic.
+ *
+ * The addresses in a member's record are not stored. Reading a peer adds them, even if the peer has no entry.
  */
-class MemoryPeerStore {
+export class MemoryPeerStore {
+  memberAddresses: (peer: string) => readonly string[] | undefined = () => undefined
   readonly #components: PeerStoreComponents
   readonly #clock: Clock
   readonly #peers = new Map<string, Stored>()
@@ -55,9 +58,9 @@ class MemoryPeerStore {
   }
 
   readonly methods: Omit<PeerStore, 'getInfo' | 'consumePeerRecord'> = {
-    has: async (id) => this.#peers.has(id.toString()),
+    has: async (id) => this.#find(id) !== undefined,
     get: async (id) => {
-      const stored = this.#peers.get(id.toString())
+      const stored = this.#find(id)
       if (stored === undefined) throw new NotFoundError()
       return this.#toPeer(stored)
     },
@@ -71,6 +74,20 @@ class MemoryPeerStore {
     save: async (id, data) => this.#write(id, data, (stored) => emptyEntry(stored.id)),
     patch: async (id, data) => this.#write(id, data, (stored) => withoutFieldsOf(data, stored)),
     merge: async (id, data) => this.#write(id, data, (stored) => stored)
+  }
+
+  /** A peer's addresses as text, without the wait for `get`. Those from its record may be malformed. */
+  addressesOf(peer: string): string[] {
+    const stored = this.#peers.get(peer)
+    return [...(stored ? this.#currentAddresses(stored).map(([text]) => text) : []), ...this.#announced(peer)]
+  }
+
+  #announced(peer: string): string[] {
+    return (this.memberAddresses(peer) ?? []).map((text) => withoutPeer(text, peer)).filter((text) => text !== '')
+  }
+
+  #find(id: PeerId): Stored | undefined {
+    return this.#peers.get(id.toString()) ?? (this.memberAddresses(id.toString()) && emptyEntry(id))
   }
 
   /** Merges `data` into the part of the entry that `keep` returns. */
@@ -103,10 +120,8 @@ class MemoryPeerStore {
     const given = [...multiaddrs.map((multiaddr) => ({ multiaddr, isCertified: false })), ...addresses]
     if (given.length === 0) return stored.addresses
     const merged = new Map(this.#currentAddresses(stored))
-    const suffix = `/p2p/${stored.id}`
     for (const { multiaddr, isCertified } of given) {
-      const text = multiaddr.toString()
-      const key = text.endsWith(suffix) ? text.slice(0, -suffix.length) : text
+      const key = withoutPeer(multiaddr.toString(), stored.id.toString())
       if (key === '') continue
       const wasCertified = merged.get(key)?.isCertified === true
       merged.set(key, { isCertified: isCertified || wasCertified, writtenAt: this.#clock.monotonic() })
@@ -132,9 +147,14 @@ class MemoryPeerStore {
   #toPeer(stored: Stored): Peer {
     const now = this.#clock.now()
     const parse = (): Peer['addresses'] =>
-      this.#currentAddresses(stored)
-        .sort(([a], [b]) => (a < b ? -1 : 1))
-        .map(([text, { isCertified }]) => ({ multiaddr: multiaddr(text), isCertified }))
+      [...new Set([...this.#currentAddresses(stored).map(([text]) => text), ...this.#announced(stored.id.toString())])]
+        .sort()
+        .flatMap((text) =>
+          parseLeniently(text).map((multiaddr) => ({
+            multiaddr,
+            isCertified: stored.addresses.get(text)?.isCertified === true
+          }))
+        )
     let addresses: Peer['addresses'] | undefined
     return {
       id: stored.id,
@@ -169,11 +189,25 @@ class MemoryPeerStore {
  * A libp2p service factory that replaces the storage methods of the peer store. The store's other methods call these.
  * It must run before any service that reads or writes peers.
  */
-export function memoryPeerStore(clock: Clock): (components: PeerStoreComponents) => object {
+export function memoryPeerStore(clock: Clock): (components: PeerStoreComponents) => MemoryPeerStore {
   return (components) => {
-    Object.assign(components.peerStore, new MemoryPeerStore(components, clock).methods)
-    return {}
+    const store = new MemoryPeerStore(components, clock)
+    Object.assign(components.peerStore, store.methods)
+    return store
   }
+}
+
+export function parseLeniently(address: string): Multiaddr[] {
+  try {
+    return [multiaddr(address)]
+  } catch {
+    return []
+  }
+}
+
+function withoutPeer(address: string, peer: string): string {
+  const suffix = `/p2p/${peer}`
+  return address.endsWith(suffix) ? address.slice(0, -suffix.length) : address
 }
 
 const NONE: ReadonlyMap<string, never> = new Map<string, never>()

@@ -188,7 +188,6 @@ export class MembershipView {
     this.known.set(peer, member)
     this.#count()
     this.growth.arrived(this.own.incarnation - member.incarnation, this.steady)
-    this.learn(member)
     this.emit({ kind: 'member-up', member })
     return member
   }
@@ -229,10 +228,6 @@ export class MembershipView {
     this.#count()
     this.emit({ kind: 'member-up', member })
     return true
-  }
-
-  learn(member: MemberEntry): void {
-    this.sink.push({ kind: 'learn', peer: member.peer, addresses: member.record.addresses })
   }
 
   /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. */
