@@ -8,7 +8,7 @@ import type { Broadcast, Verdict } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
 import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
-import { gossipBacklog } from './patches/gossip-streams.ts'
+import { gossipBacklog, hasGossipStream } from './patches/gossip-streams.ts'
 import { scores } from './scores.ts'
 
 /**
@@ -117,6 +117,7 @@ export class GossipBroadcast implements Broadcast {
   }
 
   subscribers(channel: string): string[] {
-    return this.#gossip.getSubscribers(channel).map(String)
+    const peers = this.#gossip.getSubscribers(channel).map(String)
+    return peers.filter((peer) => hasGossipStream(this.#gossip, peer))
   }
 }

@@ -34,6 +34,7 @@ import { OwnAddresses } from './own-addresses.ts'
 import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
+import { openStreamsOnDemand, pauseIdleHeartbeat } from './patches/gossip-idle.ts'
 import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-streams.ts'
 import { progressGater, unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
@@ -157,6 +158,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   gate.watch(libp2p)
   onIgnored(libp2p.services.gossip, (peer) => gate.refuse(peer, 'gossipsub', new MeshError('ERR_LIMIT', IGNORED)))
   const heard = guardGossip(libp2p.services.gossip, gate)
+  pauseIdleHeartbeat(libp2p.services.gossip)
+  openStreamsOnDemand(libp2p, libp2p.services.gossip)
   reopenGossipStreams(libp2p, libp2p.services.gossip)
   answerRequestsOnce(libp2p.services.gossip)
   const host = new Libp2pHost(libp2p, options.identity, limits, names)

@@ -7,6 +7,7 @@ import { yamux } from '@libp2p/yamux'
 import { createLibp2p } from 'libp2p'
 import { GossipBroadcast, gossip } from '../../src/network/broadcast.ts'
 import { defaultHostLimits } from '../../src/network/limits.ts'
+import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { LOOPBACK, Loopback, until } from './loopback.ts'
 
 /** A host that does not dial on its own. */
@@ -54,6 +55,48 @@ describe('broadcast over gossipsub', () => {
     await first!.broadcast.publish('news', randomBytes(64))
     await until(() => got[2]!.length === sent.length + 1)
     assert.equal(got[3]!.length, sent.length)
+  })
+
+  it('opens streams only once a node subscribes', async () => {
+    const [a, b] = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
+    const streams = ({ libp2p }: Libp2pNetwork) =>
+      libp2p.getConnections().flatMap(({ streams }) => streams.filter(({ protocol }) => protocol.includes('meshsub')))
+    const isIdentified = async (by: Libp2pNetwork, { peerId }: Libp2pNetwork) =>
+      (await by.libp2p.peerStore.has(peerId)) && (await by.libp2p.peerStore.get(peerId)).protocols.length > 0
+    await until(async () => (await isIdentified(a, b)) && isIdentified(b, a))
+    await b.libp2p.getConnections()[0]!.newStream('/ipfs/ping/1.0.0')
+    assert.deepEqual([...streams(a), ...streams(b)], [])
+    const heard = new Promise((resolve) => {
+      b.broadcast.onMessage = (_channel, bytes) => {
+        resolve(bytes[0])
+        return 'genuine'
+      }
+    })
+    b.broadcast.join('news')
+    await until(() => a.broadcast.subscribers('news').length === 1)
+    await a.broadcast.publish('news', Uint8Array.of(7))
+    assert.equal(await heard, 7)
+  })
+
+  it('has a timer only while it has work', async () => {
+    const { libp2p, broadcast } = await loopback.start()
+    const service = libp2p.services.gossip as {
+      opts: { heartbeatInterval: number }
+      status: { heartbeatTimeout: { _destroyed: boolean } }
+      score: { _backgroundInterval?: object }
+      seenCache: { clear(): void }
+      heartbeatTicks: number
+    }
+    const isPaused = (): boolean => service.status.heartbeatTimeout._destroyed
+    service.opts.heartbeatInterval = 2
+    await until(isPaused)
+    assert.deepEqual([service.heartbeatTicks, service.score._backgroundInterval], [0, undefined])
+    broadcast.join('news')
+    await until(() => service.heartbeatTicks > 0 && isPaused())
+    await broadcast.publish('news', Uint8Array.of(1))
+    await until(() => service.heartbeatTicks > 20)
+    service.seenCache.clear()
+    await until(isPaused)
   })
 
   it('counts hops', async () => {

@@ -41,6 +41,11 @@ export function answerRequestsOnce(gossip: GossipSub): void {
   }
 }
 
+/** Whether gossipsub can send to a peer. It drops messages while the stream is opening. */
+export function hasGossipStream(gossip: GossipSub, peer: string): boolean {
+  return (gossip as unknown as Internals).streamsOutbound?.has(peer) ?? true
+}
+
 /** The bytes that wait in gossipsub's stream to a peer. */
 export function gossipBacklog(gossip: GossipSub, peer: string): number {
   return (gossip as unknown as Internals).streamsOutbound?.get(peer)?.rawStream?.writeBufferLength ?? 0
