@@ -75,6 +75,8 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   'nats-tokens': () => loadSoloPeer('nats-tokens'),
   dbos: () => loadSoloPeer('dbos'),
   restate: () => loadSoloPeer('restate'),
+  'kit-traffic': async () => (await import('./ours/large-mesh/kit-traffic.ts')).kitTraffic,
+  'many-members': async () => (await import('./ours/large-mesh/many-members.ts')).manyMembers,
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours
 }

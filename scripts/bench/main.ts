@@ -8,7 +8,7 @@
  *   npm run bench -- --only one-way,requests   the cases whose names start with one of these
  *   npm run bench -- --only one-way/tls        one baseline of one case; "one-way/" is that case with all of them
  *   npm run bench -- --only release            the working tree against the latest release, or the commit BENCH_BASE
- *   npm run bench -- --only mesh-250 --runs 1  250 nodes in ten processes; the mesh-* cases run only when named
+ *   npm run bench -- --only mesh-1000          1,000 nodes in 20 processes; the mesh-* cases run only when named
  *   npm run bench -- --only link-              slow, lossy and long links against plain TCP and NATS; needs root
  *   npm run bench -- --only python-            one Python worker, against Celery and under streams and waiting jobs
  *   npm run bench -- --only NAME --alone       measures the mesh without its baselines
@@ -150,7 +150,9 @@ function selectedCases(): readonly Case[] {
   const starts = prefixes.flatMap((prefix) =>
     groups.length > 0 ? [prefix, `peer-${prefix}`, `agent-${prefix}`] : [prefix]
   )
-  const isSelected = (id: string): boolean => starts.some((start) => id.startsWith(start))
+  // A number is matched as a whole, so that "mesh-100" does not select "mesh-1000".
+  const isSelected = (id: string): boolean =>
+    starts.some((start) => id.startsWith(start) && !/^\d\d/.test(id.slice(start.length - 1)))
   const selected = available
     .map((it) => ({ ...it, against: it.against.filter((against) => isSelected(`${it.name}/${nameOf(against)}`)) }))
     .filter(({ against }) => against.length > 0)

@@ -1,25 +1,35 @@
 /** Entry point of a process that runs a share of a large mesh. Its nodes have default options and share no state. */
+import { setTimeout as delay } from 'node:timers/promises'
 import { type Agent, createNode, type Node } from '../../../../src/index.ts'
 import { MembershipDriver } from '../../../../src/membership/driver.ts'
+import { held } from '../../harness/heap.ts'
 import { ownPeakMiB } from '../../harness/other-process.ts'
 import { isProfiling, saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
 import type { DepartureReport } from './departures.ts'
 
 const TOPIC = 'news'
+const RETRY_MS = 1_000
 const listen = ['/ip4/127.0.0.1/tcp/0']
+
+/** Counted from membership's events, because `peers()` and `events()` would add to the measured CPU time. */
+interface Counts {
+  /** The other nodes in the view. */
+  members: number
+  /** The agents on those nodes. */
+  agents: number
+}
 
 interface Resident {
   node: Node
-  /** The other nodes in its view, counted from events because `peers()` would add to the measured CPU time. */
-  members: number
-  /** The agents that it knows of. */
-  agents: number
+  counts: Counts
   agent?: Agent
-  hasPublication?: true
+  /** The data of the latest publication that it has received. */
+  round?: unknown
 }
 
 const residents: Resident[] = []
+const countsByName = new Map<string, Counts>()
 const departures: DepartureReport[] = []
 let suspicions = 0
 /** Connections that this process's nodes have dialled. */
@@ -31,9 +41,14 @@ MembershipDriver.prototype.start = function (this: MembershipDriver): Promise<vo
   const reporter = this.self.name
   const nameOf = (peer: string): string =>
     peer === this.self.peer ? reporter : (this.member(peer)?.record.name ?? peer)
+  const counts = { members: 0, agents: 0 }
+  countsByName.set(reporter, counts)
   this.subscribe((event) => {
+    if (event.kind === 'entry' && event.before === undefined && event.entry.key.startsWith('agent/')) counts.agents++
+    if (event.kind === 'member-up') counts.members++
     if (event.kind === 'member-suspect') suspicions++
     if (event.kind !== 'member-down') return
+    counts.members--
     const { cause, accusers } = event.verdict ?? { cause: event.reason, accusers: [] }
     departures.push({
       at: Date.now(),
@@ -48,19 +63,23 @@ MembershipDriver.prototype.start = function (this: MembershipDriver): Promise<vo
 
 async function startNode(name: string, bootstrap: string[]): Promise<Node> {
   const node = await createNode({ name, listen, bootstrap })
-  const resident: Resident = { node, members: 0, agents: 0 }
-  residents.push(resident)
+  residents.push({ node, counts: countsByName.get(name)! })
   node.libp2p.addEventListener('connection:open', ({ detail }) => {
     if (detail.direction === 'outbound') dials++
   })
-  void (async () => {
-    for await (const event of node.events()) {
-      if (event.kind === 'peer-joined') resident.members++
-      if (event.kind === 'agent-up') resident.agents++
-      if (event.kind === 'peer-left') resident.members--
-    }
-  })()
   return node
+}
+
+/** The nodes share a few cores, so one may shed the request as it would under any overload. */
+async function askPatiently(agent: Agent, name: string): Promise<{ data: unknown }> {
+  for (;;) {
+    try {
+      return await agent.request(name, null, { type: 'who' })
+    } catch (error) {
+      if ((error as { code?: string }).code !== 'ERR_OVERLOADED') throw error
+      await delay(RETRY_MS)
+    }
+  }
 }
 
 const calls = {
@@ -68,18 +87,13 @@ const calls = {
     return String((await startNode(name, [])).multiaddrs[0])
   },
 
-  /** Starts the named nodes, `inFlight` at a time. */
-  async join(names: string[], bootstrap: string, inFlight: number): Promise<void> {
-    const waiting = names.values()
-    const joinRest = async (): Promise<void> => {
-      for (const name of waiting) await (await startNode(name, [bootstrap])).ready()
-    }
-    await Promise.all(Array.from({ length: inFlight }, joinRest))
+  async join(name: string, bootstrap: string): Promise<void> {
+    await (await startNode(name, [bootstrap])).ready()
   },
 
   /** Whether every node knows `others` nodes and has a neighbour. */
   async hasConverged(others: number): Promise<boolean> {
-    return residents.every(({ node, members }) => members === others && node.overlay.neighbours.length > 0)
+    return residents.every(({ node, counts }) => counts.members === others && node.overlay.neighbours.length > 0)
   },
 
   /** Gives each node an agent of the node's name, which answers requests and subscribes to the topic. */
@@ -89,7 +103,7 @@ const calls = {
       resident.agent = await node.agent(node.name, { handle: { who: () => node.name } })
       const subscription = resident.agent.subscribe(TOPIC)
       void (async () => {
-        for await (const _ of subscription) resident.hasPublication = true
+        for await (const { data } of subscription) resident.round = data
       })()
       await subscription.ready
     })
@@ -97,34 +111,51 @@ const calls = {
   },
 
   async knowsAgents(count: number): Promise<boolean> {
-    return residents.every(({ agents }) => agents >= count)
+    return residents.every(({ counts }) => counts.agents >= count)
+  },
+
+  /** Throws unless the public API of every node lists exactly these nodes, and their agents. */
+  async verify(names: string[]): Promise<void> {
+    const sorted = (list: string[]): string => list.toSorted().join()
+    const expected = sorted(names)
+    for (const { node } of residents) {
+      for (const [method, list] of Object.entries({ peers: [node, ...node.peers()], agents: node.agents() })) {
+        if (sorted(list.map(({ name }) => name)) === expected) continue
+        throw new Error(`${method}() of ${node.name} has ${list.length} names, and not the ${names.length} expected.`)
+      }
+    }
   },
 
   /** Each node sends a request to the agent at its index in `names`. */
   async ask(names: string[]): Promise<void> {
     for (const [i, { agent }] of residents.entries()) {
-      const { data } = await agent!.request(names[i]!, null, { type: 'who' })
+      const { data } = await askPatiently(agent!, names[i]!)
       if (data !== names[i]) throw new Error(`${data} answered a request to ${names[i]}.`)
     }
   },
 
-  async publish(): Promise<void> {
-    await residents.at(-1)!.agent!.publish(TOPIC, 'hello')
+  async publish(round: number): Promise<void> {
+    await residents.at(-1)!.agent!.publish(TOPIC, round)
   },
 
-  async hasPublication(): Promise<boolean> {
-    return residents.every(({ hasPublication }) => hasPublication)
+  async hasPublication(round: number): Promise<boolean> {
+    return residents.every((resident) => resident.round === round)
   },
 
   /** `views` has the number of members that each started node knows. */
   async status(): Promise<{ departures: DepartureReport[]; suspicions: number; views: number[] }> {
-    return { departures, suspicions, views: residents.map(({ members }) => members) }
+    return { departures, suspicions, views: residents.map(({ counts }) => counts.members) }
   },
 
   async usage(): Promise<{ cpuSeconds: number; peakMiB: number; connections: number; dials: number }> {
     const { user, system } = process.cpuUsage()
     const connections = residents.reduce((sum, { node }) => sum + node.libp2p.getConnections().length, 0)
     return { cpuSeconds: (user + system) / 1e6, peakMiB: ownPeakMiB(), connections, dials }
+  },
+
+  /** The bytes that remain after a full collection. */
+  async heap(): Promise<number> {
+    return (await held()).heap
   },
 
   /** Saves the profile of the previous phase, and starts the next if it has a name. */

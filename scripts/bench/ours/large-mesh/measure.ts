@@ -1,18 +1,29 @@
 /** Takes a mesh of real nodes through joining, traffic, idling and a crash, and measures each phase. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { poll } from '../../harness/poll.ts'
-import { Forked } from '../../harness/process.ts'
+import type { Forked } from '../../harness/process.ts'
+import { acquireProcess } from '../../harness/process-pool.ts'
 import { figure } from '../../harness/table.ts'
 import type { Job, Measurement } from '../../harness/types.ts'
 import { type DepartureReport, describeDepartures } from './departures.ts'
+import { FIGURES } from './figures.ts'
 import type { HostCalls } from './host.ts'
 
 const HOST = new URL('./host.ts', import.meta.url)
 const NODES_PER_PROCESS = 25
+/** Each process takes over 200 MiB before its first node, so the largest meshes have more nodes in each. */
+const MAX_PROCESSES = 20
 const TIMEOUT_MS = 600_000
 const POLL_INTERVAL_MS = 250
+/** The processes that register their agents, make their calls or collect their garbage at the same time. */
+const BUSY_PROCESSES = 4
 /** How long a process gets to report its state after a phase has failed. */
 const STATUS_TIMEOUT_MS = 60_000
+
+/** The nodes that crash: a tenth of the mesh, and at least those of one process. */
+export function killedOf(size: number): number {
+  return Math.min(size >> 1, Math.max(NODES_PER_PROCESS, Math.ceil(size / 10)))
+}
 
 export interface MeshRules {
   /** False departures are counted and do not fail the run. */
@@ -32,12 +43,13 @@ class Mesh {
   /** When each killed node was killed, in wall-clock ms. */
   readonly #killedAt = new Map<string, number>()
 
-  constructor(size: number, timeout: number) {
+  constructor(job: Job, timeout: number) {
+    const { size } = job
     this.#timeout = timeout
-    const processes = Math.max(2, Math.ceil(size / NODES_PER_PROCESS))
-    const names = Array.from({ length: size }, (_, i) => `node-${i}`)
+    const processes = Math.max(2, Math.min(MAX_PROCESSES, Math.ceil(size / NODES_PER_PROCESS)))
+    const names = Array.from({ length: size }, (_, i) => nameOf(i))
     this.#names = Array.from({ length: processes }, (_, host) => names.filter((_, i) => i % processes === host))
-    this.#hosts = this.#names.map(() => new Forked<HostCalls>(HOST, timeout))
+    this.#hosts = this.#names.map(() => acquireProcess<HostCalls>(HOST, job, timeout))
   }
 
   get processes(): number {
@@ -64,6 +76,20 @@ class Mesh {
 
   each<T>(call: (host: HostCalls, index: number) => Promise<T>): Promise<T[]> {
     return Promise.all(this.#hosts.map((host, index) => call(host.calls, index)))
+  }
+
+  /** Like `each`, but in a few processes at a time, because all nodes share the cores of one machine. */
+  async inTurn<T>(call: (host: HostCalls, index: number) => Promise<T>): Promise<T[]> {
+    const results: T[] = []
+    await forEachLimited(this.#hosts.entries(), BUSY_PROCESSES, async ([index, host]) => {
+      results[index] = await call(host.calls, index)
+    })
+    return results
+  }
+
+  /** The MiB that all processes hold after a full collection. */
+  async heapMiB(): Promise<number> {
+    return (await this.inTurn((host) => host.heap())).reduce((sum, bytes) => sum + bytes, 0) / 2 ** 20
   }
 
   async usage(): ReturnType<HostCalls['usage']> {
@@ -119,30 +145,49 @@ class Mesh {
     return `${views.length} nodes run${known}; ${suspicions} suspicions and ${this.falseDepartures.length} false departures so far`
   }
 
-  /** All nodes join through one bootstrap node. Each process starts `inFlight` at a time. */
+  /** All nodes join through one bootstrap node, `inFlight` at a time. */
   async join(inFlight: number): Promise<void> {
-    const seed = await this.#hosts[0]!.calls.seed(this.#names[0]![0]!)
-    await this.each((host, i) => host.join(this.#names[i]!.slice(i === 0 ? 1 : 0), seed, inFlight))
+    const seed = await this.#hosts[0]!.calls.seed(nameOf(0))
+    await forEachLimited(Array(this.size).keys().drop(1), inFlight, (i) =>
+      this.#hosts[i % this.processes]!.calls.join(nameOf(i), seed)
+    )
     await this.#converge()
   }
 
-  /** Each node answers a request from another process, and receives a publication. */
-  async exchange(): Promise<void> {
-    await this.each((host) => host.register())
-    await this.#until('every node to know every agent', (host) => host.knowsAgents(this.size))
-    await this.each((host, i) => {
+  /** Gives each node an agent and a subscription. */
+  async register(): Promise<void> {
+    await this.inTurn((host) => host.register())
+    await this.#until('every node to know every agent', (host) => host.knowsAgents(this.size - 1))
+  }
+
+  /** Each node sends a request to the next process, and receives a publication of `round`. */
+  async exchange(round: number): Promise<void> {
+    await this.inTurn((host, i) => {
       const next = this.#names[(i + 1) % this.processes]!
       return host.ask(this.#names[i]!.map((_, at) => next[at % next.length]!))
     })
-    await this.#hosts[0]!.calls.publish()
-    await this.#until('the publication to reach every node', (host) => host.hasPublication())
+    await this.#hosts[0]!.calls.publish(round)
+    await this.#until('the publication to reach every node', (host) => host.hasPublication(round))
   }
 
-  /** Kills a process, and waits until every survivor has reported its nodes. */
-  async crash(): Promise<void> {
-    for (const name of this.#names.pop()!) this.#killedAt.set(name, Date.now())
-    await this.#hosts.pop()!.kill()
-    await this.#timed('crash', () => this.#converge())
+  async verify(): Promise<void> {
+    await this.inTurn((host) => host.verify(this.#names.flat()))
+  }
+
+  /** Kills the processes of at least `nodes` nodes at once, and waits until every survivor has reported them. */
+  async crash(nodes: number): Promise<{ seconds: number; cpuSeconds: number }> {
+    const victims: [Forked<HostCalls>, string[]][] = []
+    for (const survivors = this.size - nodes; this.size > survivors; ) {
+      victims.push([this.#hosts.pop()!, this.#names.pop()!])
+    }
+    const kill = ([host, names]: (typeof victims)[number]): Promise<void> => {
+      for (const name of names) this.#killedAt.set(name, Date.now())
+      return host.kill()
+    }
+    return this.phase('crash', async () => {
+      await Promise.all(victims.map(kill))
+      await this.#converge()
+    })
   }
 
   /** Reports of killed nodes beyond one per survivor. Each means that a dead node had returned to a view. */
@@ -160,11 +205,28 @@ class Mesh {
   }
 
   #until(what: string, holds: (host: HostCalls) => Promise<boolean>): Promise<unknown> {
-    return poll(what, async () => (await this.each(holds)).every(Boolean), {
-      interval: POLL_INTERVAL_MS,
-      timeout: this.#timeout
-    })
+    // Stopping at the first process that is not done keeps the cost of polling independent of the mesh's size.
+    const holdsEverywhere = async (): Promise<boolean> => {
+      for (const { calls } of this.#hosts) if (!(await holds(calls))) return false
+      return true
+    }
+    return poll(what, holdsEverywhere, { interval: POLL_INTERVAL_MS, timeout: this.#timeout })
   }
+}
+
+function nameOf(index: number): string {
+  return `node-${index}`
+}
+
+async function forEachLimited<T>(
+  items: IteratorObject<T>,
+  limit: number,
+  run: (item: T) => Promise<void>
+): Promise<void> {
+  const runRest = async (): Promise<void> => {
+    for (const item of items) await run(item)
+  }
+  await Promise.all(Array.from({ length: limit }, runRest))
 }
 
 function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {
@@ -179,23 +241,34 @@ function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {
  * prints its figures to standard error, so that a later failure does not lose them.
  */
 export async function measureLargeMesh(
-  { size, inFlight, seconds }: Job,
+  job: Job,
   { allowsDepartures = false, timeout = TIMEOUT_MS }: MeshRules
 ): Promise<Measurement> {
-  const mesh = new Mesh(size, timeout)
-  console.error(`\n${size} nodes in ${mesh.processes} processes; node-N runs in process N mod ${mesh.processes}`)
+  const { size, inFlight, seconds } = job
+  const mesh = new Mesh(job, timeout)
+  console.error(
+    `\n${size} nodes${job.released ? ' of the release' : ''} in ${mesh.processes} processes; node-N runs in process N mod ${mesh.processes}`
+  )
   try {
     const loading = (await mesh.usage()).cpuSeconds / mesh.processes
+    const emptyMiB = await mesh.heapMiB()
     const join = await mesh.phase('join', () => mesh.join(inFlight))
     const { dials } = await mesh.usage()
-    const traffic = await mesh.phase('traffic', () => mesh.exchange())
+    const traffic = await mesh.phase('traffic', async () => {
+      await mesh.register()
+      await mesh.exchange(1)
+    })
     const settling = await mesh.phase('settling', () => delay(seconds!.warmUp * 1e3))
     const idle = await mesh.phase('idle', () => delay(seconds!.measured * 1e3))
     const { peakMiB, connections } = await mesh.usage()
-    await mesh.crash()
+    const heapMiB = (await mesh.heapMiB()) - emptyMiB
+    await mesh.verify()
+    const crash = await mesh.crash(killedOf(size))
+    await mesh.phase('recovery', () => mesh.exchange(2))
+    await mesh.verify()
     const { detections, falseDepartures, repeatedDepartures } = mesh
     const extra = {
-      'idle % of a core': (100 * idle.cpuSeconds) / idle.seconds / size,
+      [FIGURES.idleCpu]: (100 * idle.cpuSeconds) / idle.seconds / size,
       'connections/join': dials / size,
       'false departures': falseDepartures.length,
       'repeated departures': repeatedDepartures,
@@ -204,7 +277,10 @@ export async function measureLargeMesh(
       'traffic CPU s/node': traffic.cpuSeconds / size,
       'settling CPU s/node': settling.cpuSeconds / size,
       'idle connections/node': connections / size,
-      'median s to detect a crash': detections[detections.length >> 1]!,
+      'heap MiB/node': heapMiB / size,
+      'peak MiB/node': peakMiB / size,
+      'crash CPU s/survivor': crash.cpuSeconds / mesh.size,
+      [FIGURES.detection]: detections[detections.length >> 1]!,
       'longest s to detect a crash': detections.at(-1)!
     }
     const figures = Object.entries({ 'CPU s/join': join.cpuSeconds / size, ...extra })

@@ -1,0 +1,56 @@
+/** Counts the traffic of a large mesh in the test kit: while it is idle, and after one node has crashed. */
+import { createMesh, type Mesh } from '../../../../src/testing/index.ts'
+import { Stopwatch } from '../../harness/stopwatch.ts'
+import type { Solo } from '../../harness/types.ts'
+import { FIGURES } from './figures.ts'
+
+/** Virtual ms in which the connections of the join close. */
+const SETTLING_MS = 120_000
+/** Virtual ms of each measurement. It covers the detection of a crash, and the minute for which views keep the dead member. */
+const WINDOW_MS = 90_000
+
+/** The crash's figures are those beyond the idle traffic. Bytes are those of frames, without handshakes and packet headers. */
+export const kitTraffic: Solo = async ({ size }) => {
+  const watch = new Stopwatch()
+  const mesh = await createMesh({ nodes: size, ready: false })
+  const count = counterOf(mesh)
+  try {
+    await count(SETTLING_MS)
+    expectPeers(mesh.nodes, size - 1)
+    const idle = await count(WINDOW_MS)
+    mesh.crash(size - 1)
+    const crash = await count(WINDOW_MS)
+    expectPeers(mesh.nodes.slice(0, -1), size - 2)
+    const extra = {
+      [FIGURES.idleBytes]: idle.bytes / size / (WINDOW_MS / 1e3),
+      'idle handshakes/h/node': idle.handshakes / size / (WINDOW_MS / 3.6e6),
+      [FIGURES.crashBytes]: (crash.bytes - idle.bytes) / 1e6,
+      [FIGURES.crashHandshakes]: crash.handshakes - idle.handshakes
+    }
+    return { messages: size, seconds: watch.seconds, cpuSeconds: watch.cpuSeconds, peakMiB: 0, extra }
+  } finally {
+    // A graceful stop of every node would take as long as the measurement.
+    for (const i of mesh.nodes.keys()) mesh.crash(i)
+  }
+}
+
+/** Returns a function that advances time and counts the traffic. It replaces the trace, which would not fit in memory. */
+export function counterOf(mesh: Mesh): (ms: number) => Promise<{ bytes: number; handshakes: number }> {
+  let total = { bytes: 0, handshakes: 0 }
+  mesh.trace.add = (_time, _from, _to, event, _protocol, bytes) => {
+    total.bytes += bytes?.length ?? 0
+    if (event === 'connect') total.handshakes++
+  }
+  return async (ms) => {
+    total = { bytes: 0, handshakes: 0 }
+    await mesh.advance(ms)
+    return { ...total }
+  }
+}
+
+function expectPeers(nodes: Mesh['nodes'], count: number): void {
+  for (const node of nodes) {
+    const { length } = node.peers()
+    if (length !== count) throw new Error(`${node.name} lists ${length} peers instead of ${count}.`)
+  }
+}
