@@ -25,7 +25,10 @@ export interface Clock {
   monotonic(): number
   /** Calls `fn` once after `ms`. Never keeps the process alive by itself. */
   after(ms: number, fn: () => void): Timer
-  /** The delay for a timer that repeats every `period` ms, chosen so that such timers wake the process together. */
+  /**
+   * The delay for a timer that repeats every `period` ms, chosen so that such timers wake the process together.
+   * Every timer of an idle node uses it, with a period of whole seconds.
+   */
   align?(period: number): number
   /** Calls `fn` at the end of the current event-loop iteration. */
   endOfIteration(fn: () => void): void

@@ -22,13 +22,13 @@ export function handshakeTime(host: Host, peer: string, { handshakeTimeout, read
   return isKnown ? Math.max(handshakeTimeout, readTimeout) : handshakeTimeout
 }
 
-/** Returns the error with which to abort the link, if any. A peer that `isAway` is not blamed for its silence. */
+/** Returns the error with which to abort the link, if any. A peer that is away is not blamed for its silence. */
 export function deadlineError(
   link: StreamLink,
   now: number,
   host: Host,
   limits: LinkDeadlines,
-  isAway: boolean
+  peers: { isReconnecting(peer: string): boolean }
 ): MeshError | undefined {
   const { readTimeout } = limits
   const { security } = link
@@ -39,8 +39,8 @@ export function deadlineError(
       `An agent key of the secure link with ${link.peer} has expired or was revoked`
     )
   }
-  if (link.isSuspended) return undefined
-  const code = isAway ? 'ERR_LINK_CLOSED' : 'ERR_LIMIT'
+  if ((link.greeted && link.held === 0) || link.isSuspended) return undefined
+  const code = peers.isReconnecting(link.peer) ? 'ERR_LINK_CLOSED' : 'ERR_LIMIT'
   if (link.held > 0 && now - link.progress.steadyUntil > readTimeout) {
     return new MeshError(code, `a frame stayed unfinished for ${readTimeout} ms without progress`)
   }

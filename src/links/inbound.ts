@@ -40,7 +40,7 @@ export class InboundLinks {
   /** Aborts links whose peers do not read their replies. Call about once a second with the monotonic time. */
   sweep(now: number): void {
     for (const links of this.#links.values()) {
-      for (const [link, error] of [...this.#slowReaders.of(links, now)]) link.abort(error)
+      for (const [link, error] of this.#slowReaders.of(links, now)) link.abort(error)
     }
   }
 }

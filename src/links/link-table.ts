@@ -370,18 +370,14 @@ export class LinkTable implements Links, LinkOwner {
 
   #sweep(now: number): void {
     this.#inbound.sweep(now)
-    this.#crowdedUntil = crowdedUntil(this.all(), now) ?? this.#crowdedUntil
-    for (const [link, error] of slowSenders([...this.all()], now, this.limits)) link.abort(error)
-    limitKeptBytes([...this.all()], this.reconnections, this.limits.readTimeout / SWEEP_MS)
-    for (const link of [...this.all()]) {
+    const links = [...this.all()]
+    this.#crowdedUntil = crowdedUntil(links, now) ?? this.#crowdedUntil
+    for (const [link, error] of slowSenders(links, now, this.limits)) link.abort(error)
+    limitKeptBytes(links, this.reconnections, this.limits.readTimeout / SWEEP_MS)
+    for (const link of links) {
+      if (link.closed) continue
       link.resumable?.sweep()
-      const wrong = deadlineError(
-        link,
-        now,
-        this.#options.host,
-        this.limits,
-        this.reconnections.isReconnecting(link.peer)
-      )
+      const wrong = deadlineError(link, now, this.#options.host, this.limits, this.reconnections)
       if (wrong !== undefined) link.abort(wrong)
       else if (link.direction === 'inbound' || link.isSuspended) continue
       else if (link.retired) void link.closeIfIdle()

@@ -30,17 +30,19 @@ export class SlowReaderGuard {
   }
 
   /**
-   * Yields those of one peer's inbound links that must be aborted. Call about once a second with the monotonic time.
+   * Returns those of one peer's inbound links that must be aborted. Call about once a second with the monotonic time.
    */
-  *of(links: Iterable<StreamLink>, now: number): Generator<[StreamLink, MeshError]> {
+  of(links: Iterable<StreamLink>, now: number): [StreamLink, MeshError][] {
+    const aborted: [StreamLink, MeshError][] = []
     let waiting = 0
     for (const link of links) {
       const stalled = this.#stalledFor(link, now)
-      const awaitsNetwork = link.progress.isSending || link.isInterrupted || stalled < REPORT_WAIT_MS
+      const awaitsNetwork = stalled < REPORT_WAIT_MS || link.progress.isSending || link.isInterrupted
       waiting += awaitsNetwork ? link.queued / MOVING_DISCOUNT : link.queued
       if (waiting <= MAX_QUEUES * this.#limits.queueBytes && stalled <= this.#limits.readTimeout) continue
-      yield [link, new MeshError('ERR_LIMIT', `${link.peer} does not read its replies`)]
+      aborted.push([link, new MeshError('ERR_LIMIT', `${link.peer} does not read its replies`)])
     }
+    return aborted
   }
 
   #stalledFor(link: StreamLink, now: number): number {

@@ -54,7 +54,7 @@ export class StorePruner implements Startable {
   }
 
   start(): void {
-    this.#timer = this.#clock.after(SWEEP_INTERVAL_MS, () => {
+    this.#timer = this.#clock.after(this.#clock.align?.(SWEEP_INTERVAL_MS) ?? SWEEP_INTERVAL_MS, () => {
       this.start()
       // Whatever a failed sweep leaves behind is removed by the next one.
       this.sweep(this.#clock.monotonic()).catch(() => {})

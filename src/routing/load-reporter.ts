@@ -42,7 +42,9 @@ export class LoadReporter {
     const elapsed = clock.monotonic() - since
     const left = Math.max(MIN_INTERVAL_MS, INTERVAL_PER_MEMBER_MS * members) * jitter - elapsed
     if (left > INTERVAL_PER_MEMBER_MS) {
-      this.#timer = clock.after(left, () => this.#sample(since, busyBefore, jitter))
+      const toSecond = clock.align?.(1_000) ?? left
+      const delay = toSecond + 1_000 * Math.max(0, Math.ceil((left - toSecond) / 1_000))
+      this.#timer = clock.after(delay, () => this.#sample(since, busyBefore, jitter))
       return
     }
     const load = Math.round(Math.min(1, (busy() - busyBefore) / elapsed) * 100) / 100

@@ -85,7 +85,7 @@ export class PathMonitor {
 
   #arm(): void {
     const { clock } = this.#options
-    const pause = this.#peers.size > 0 ? POLL_MS : IDLE_POLL_MS
+    const pause = this.#peers.size > 0 ? POLL_MS : (clock.align?.(IDLE_POLL_MS) ?? IDLE_POLL_MS)
     const due = clock.monotonic() + pause
     this.#timer = clock.after(pause, () => {
       const now = clock.monotonic()

@@ -5,7 +5,7 @@ import type { Timer } from '../base/ports.ts'
 import { systemClock } from './clock.ts'
 
 /** Node.js has no event for either change. */
-const POLL_MS = 500
+const POLL_MS = 1_000
 /** A longer gap between two polls counts as sleep. It is wall-clock time, because the monotonic clock may stop too. */
 const SLEEP_MS = 5_000
 
@@ -39,7 +39,7 @@ function poll(before: string): void {
     const ips = localIps().join()
     const gap = systemClock.now() - since
     // A process that has computed during the gap was only busy.
-    const hasSlept = gap > SLEEP_MS && process.cpuUsage(usage).user / 1_000 < 2 * POLL_MS
+    const hasSlept = gap > SLEEP_MS && process.cpuUsage(usage).user / 1_000 < POLL_MS
     poll(ips)
     if (hasSlept || ips !== before) for (const listener of listeners) listener()
   })

@@ -23,8 +23,10 @@ export interface LoadShedderComponents {
 /** Gives ten lag samples per interval of the overload detector. */
 const SAMPLE_PERIOD_MS = 100
 /** The period while the process is busy for less than `IDLE_SHARE` of the time, so that it wakes less often. */
-const IDLE_PERIOD_MS = 500
+const IDLE_PERIOD_MS = 1_000
 const IDLE_SHARE = 0.2
+/** A shorter block of the event loop costs no message its lease. */
+const MIN_BLOCK_MS = 500
 
 /** Rejects the lowest-priority work while the event loop cannot keep up. Light callers lose only low-priority work. */
 export class LoadShedder {
@@ -33,9 +35,11 @@ export class LoadShedder {
   /** Counts arrivals while the node is overloaded, which starts one interval before normal work is shed. */
   #callers: RecentCallers | undefined
   #timer: Timer | undefined
-  /** When the lag was last sampled, and the last block that exceeded an idle period. Times are monotonic ms. */
+  /** When the lag was last sampled, and the last block of the event loop. Times are monotonic ms. */
   #sampledAt = Number.POSITIVE_INFINITY
   #block = { from: 0, to: 0 }
+  /** The longest that the event loop can have been blocked since the last sample, in ms. */
+  #blockedFor: () => number = () => 0
   /** The most recent event-loop lag, in ms. */
   late = 0
 
@@ -53,19 +57,23 @@ export class LoadShedder {
     const { clock, failureTimeout, emit } = this.#components
     const from = (this.#sampledAt = clock.monotonic())
     const before = busy()
+    // A block can fit into an idle period without delaying the timer, but it counts as busy time.
+    this.#blockedFor = () => Math.max(busy() - before, clock.monotonic() - from - period)
     this.#timer = clock.after(period, () => {
       const now = clock.monotonic()
       const active = Math.max(0, busy() - before)
       // A stall may have begun early in a long period. The busy time shows how much of the period it took.
       const stalled = now - from > period + SAMPLE_PERIOD_MS ? Math.min(active, now - from - SAMPLE_PERIOD_MS) : 0
       this.late = Math.max(0, now - from - period, stalled)
-      if (this.late > IDLE_PERIOD_MS) this.#block = { from, to: now }
+      const blocked = Math.max(active, this.late)
+      if (blocked > MIN_BLOCK_MS) this.#block = { from: now - blocked, to: now }
       if (this.late > failureTimeout)
         emit({ kind: 'event-loop-blocked', blockedMs: Math.round(this.late), failureTimeout })
       // Lag while the process is idle comes from the machine, and shedding would not reduce it.
       this.#overload.observe(Math.min(this.late, active), now)
       if (this.level === 0) this.#callers = undefined
-      const isIdle = active < IDLE_SHARE * period && this.level === 0
+      // A block that is to be reported must outlast the idle period.
+      const isIdle = active < IDLE_SHARE * period && this.level === 0 && failureTimeout >= 2 * IDLE_PERIOD_MS
       this.start(busy, isIdle ? (clock.align?.(IDLE_PERIOD_MS) ?? IDLE_PERIOD_MS) : SAMPLE_PERIOD_MS)
     })
   }
@@ -78,8 +86,9 @@ export class LoadShedder {
     const since = start ?? this.#sampledAt
     const { clock, failureTimeout } = this.#components
     const { from, to } = this.#block
-    const ms = Math.max(to - Math.max(from, since), clock.monotonic() - Math.max(this.#sampledAt, since))
-    return ms > Math.max(IDLE_PERIOD_MS, Math.min(timeout, failureTimeout)) ? Math.round(ms) : undefined
+    const current = Math.min(clock.monotonic() - since, this.#blockedFor())
+    const ms = Math.max(to - Math.max(from, since), current)
+    return ms > Math.max(MIN_BLOCK_MS, Math.min(timeout, failureTimeout)) ? Math.round(ms) : undefined
   }
 
   stop(): void {

@@ -25,6 +25,7 @@ export function limitKeptBytes(
   maxSweeps: number
 ): void {
   const charged = links.filter((link) => link.isSuspended || (link.resumable?.unansweredSweeps ?? 0) > maxSweeps)
+  if (charged.length === 0) return
   const byPeer = new Map<string, number>()
   for (const { peer, kept } of charged) byPeer.set(peer, (byPeer.get(peer) ?? 0) + LINK_BYTES + kept)
   for (const peer of overBudget(byPeer, MAX_KEPT_BYTES)) {

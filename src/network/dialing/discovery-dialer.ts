@@ -4,6 +4,9 @@ const MAX_CANDIDATES = 128
 const MAX_DIALS = 4
 const RETRY_INTERVAL_MS = 5_000
 
+import { PeriodicCheck } from '../../base/periodic-check.ts'
+import { systemClock } from '../../system/clock.ts'
+
 /**
  * Dials the peers that discovery modules find, which libp2p only records. Members are skipped, because the overlay
  * chooses which of them to connect to. An isolated node retries, because some modules report each peer only once.
@@ -28,17 +31,17 @@ export class DiscoveryDialer {
     if (!this.#hasSources) return
     this.#libp2p = libp2p
     this.#isMember = isMember
-    let timer: NodeJS.Timeout | undefined
     const retry = (): void => {
       const joined = libp2p.getPeers().some((peer) => isMember(peer.toString()))
       if (!joined) for (const peer of this.#candidates.keys()) this.#queued.add(peer)
       this.#dialQueued()
     }
+    const retries = new PeriodicCheck(systemClock, RETRY_INTERVAL_MS, retry)
     libp2p.addEventListener('start', () => {
-      timer = setInterval(retry, RETRY_INTERVAL_MS).unref()
+      retries.start()
       retry()
     })
-    libp2p.addEventListener('stop', () => clearInterval(timer))
+    libp2p.addEventListener('stop', () => retries.stop())
   }
 
   #found(info: PeerInfo): void {

@@ -4,6 +4,8 @@ import { type CircuitRelayTransportComponents, RELAY_V2_HOP_CODEC } from '@libp2
 import { KEEP_ALIVE, type PeerId, type Startable, type TopologyFilter, type Transport } from '@libp2p/interface'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { isNearer } from '../../base/core/locality.ts'
+import { PeriodicCheck } from '../../base/periodic-check.ts'
+import { systemClock } from '../../system/clock.ts'
 
 const CHECK_MS = 2_000
 /** How long a relay that has refused a reservation is left alone. */
@@ -76,17 +78,19 @@ export function preferNearRelays(
     await peerStore.merge(far.peer, { tags: { [RELAY_TAG]: undefined } })
   }
 
-  let timer: NodeJS.Timeout | undefined
-  const next = (): void => void timer?.refresh()
+  let checking: Promise<unknown> | undefined
+  const checks = new PeriodicCheck(systemClock, CHECK_MS, () => {
+    if (reservations.size === 0) return
+    checking ??= Promise.allSettled([check()]).then(() => (checking = undefined))
+  })
   const client = transport as Transport & Startable
   const [start, stop] = [client.start.bind(client), client.stop.bind(client)]
   client.start = () => {
-    timer = setTimeout(() => check().then(next, next), CHECK_MS).unref()
+    checks.start()
     return start()
   }
   client.stop = () => {
-    clearTimeout(timer)
-    timer = undefined
+    checks.stop()
     return stop()
   }
   return transport

@@ -7,6 +7,8 @@ import type { Listener, Transport } from '@libp2p/interface'
 import type { AbstractMultiaddrConnection } from '@libp2p/utils'
 import { type WebSocketsComponents, webSockets } from '@libp2p/websockets'
 import type { WebSocket, WebSocketServer } from 'ws'
+import { PeriodicCheck } from '../../base/periodic-check.ts'
+import { systemClock } from '../../system/clock.ts'
 import type { VirtualHostDialOptions } from '../dialing/name-resolver.ts'
 import type { ConnectionGate } from '../gate/connection-gate.ts'
 import type { HostLimits } from '../limits.ts'
@@ -146,8 +148,9 @@ function useSocket(connection: RawConnection & Carrier, keepAlive: number): void
     await once(socket, 'close', options).catch(() => socket.destroy())
   }
   socket.on('drain', () => connection.safeDispatchEvent('drain'))
-  const pings = setInterval(() => socket.writableLength === 0 && websocket.ping(), keepAlive).unref()
-  websocket.once('close', () => clearInterval(pings))
+  const pings = new PeriodicCheck(systemClock, keepAlive, () => socket.writableLength === 0 && websocket.ping())
+  pings.start()
+  websocket.once('close', () => pings.stop())
   websocket.on('error', (error) => connection.abort(error))
   websocket.binaryType = 'arraybuffer'
   websocket.resume()

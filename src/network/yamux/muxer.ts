@@ -14,6 +14,8 @@ import { AbstractStreamMuxer } from '@libp2p/utils'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { WindowBudget } from '../../base/core/flow/adaptive-window.ts'
+import { PeriodicCheck } from '../../base/periodic-check.ts'
+import { systemClock } from '../../system/clock.ts'
 import { chunksOf, readDirectly } from '../chunks.ts'
 import { pingIdAt, ReturnDelay } from '../core/return-delay.ts'
 import { SendWindow } from '../core/send-window.ts'
@@ -69,12 +71,12 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   readonly #open = { inbound: 0, outbound: 0 }
   readonly #backlog = new AckBacklog<number>()
   readonly #batch = new FrameBatch((frames) => this.#writeControl(frames))
-  readonly #keepAlive: NodeJS.Timeout
+  readonly #keepAlive = new PeriodicCheck(systemClock, PING_INTERVAL_MS, () => this.#pingIfIdle())
   /** The dialler's streams have odd ids and the listener's have even ids. */
   #nextId: number
   /** The stream of the frame being read. Undefined if it has closed. */
   #current: YamuxStream | undefined
-  /** Whether data was sent since the last keep-alive check. */
+  /** Whether data or the answer to a ping was sent since the last keep-alive check. */
   #hasSent = false
   #pings = 0
   #queuedControlFrames = 0
@@ -84,7 +86,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     this.#limits = limits
     this.window = new SendWindow(uplink)
     this.#nextId = connection.direction === 'outbound' ? 1 : 2
-    this.#keepAlive = setInterval(() => this.#pingIfIdle(), PING_INTERVAL_MS).unref()
+    this.#keepAlive.start()
     connection.addEventListener('drain', () => {
       this.#queuedControlFrames = 0
       this.#giveTurns()
@@ -182,7 +184,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
       this.#write(frames, NO_BODY)
     } catch {
       // The connection is closing, and its close event ends all streams. That event may have preceded this session.
-      clearInterval(this.#keepAlive)
+      this.#keepAlive.stop()
     }
   }
 
@@ -259,6 +261,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     const now = performance.now()
     if ((flags & Flag.syn) !== 0) {
       this.#returnDelay.pinged(id, now)
+      this.#hasSent = true
       this.sendControl(FrameType.ping, Flag.ack, 0, id)
     } else if ((flags & Flag.ack) !== 0) {
       const roundTrip = this.window.answered(id, now, this.#returnDelay.at(now))
@@ -307,7 +310,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   }
 
   #stop(): void {
-    clearInterval(this.#keepAlive)
+    this.#keepAlive.stop()
     this.window.close()
     this.#backlog.end()
   }

@@ -126,8 +126,9 @@ export class TlsCertificates {
   }
 
   #schedulePoll(): void {
-    if (!this.#stopped)
-      this.#timer = this.#clock.after(POLL_MS, () => void this.#poll().finally(() => this.#schedulePoll()))
+    if (this.#stopped) return
+    const delay = this.#clock.align?.(POLL_MS) ?? POLL_MS
+    this.#timer = this.#clock.after(delay, () => void this.#poll().finally(() => this.#schedulePoll()))
   }
 
   async #poll(): Promise<void> {
