@@ -185,6 +185,11 @@ export class Libp2pHost implements Host {
       .catch(() => {})
   }
 
+  /** Identify does not list these protocols. They are most of a node's, and a peer just opens the one that it needs. */
+  handles(protocol: string): boolean {
+    return this.#handled.has(protocol)
+  }
+
   async open(peer: string, protocol: string, options: OpenOptions = {}): Promise<Channel> {
     this.#mustRun()
     const connection = await this.#dialer.reach(peer, options).catch((error: unknown) => {

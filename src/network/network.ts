@@ -1,6 +1,5 @@
 /** Assembles the libp2p node with its transports, encryption, gate, gossipsub and DHT. */
 
-import { identify } from '@libp2p/identify'
 import type { Address, Libp2p, PeerId, Transport } from '@libp2p/interface'
 import { ping } from '@libp2p/ping'
 import { circuitRelayAddressesLast, loopbackAddressLast, publicAddressesFirst } from '@libp2p/utils'
@@ -36,11 +35,12 @@ import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { openStreamsOnDemand, pauseIdleHeartbeat } from './patches/gossip-idle.ts'
 import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-streams.ts'
+import { shortIdentify } from './patches/identify.ts'
 import { progressGater, unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
 import type { LimitListener } from './patches/relay-circuits.ts'
 import { completeLifecyclePhases } from './patches/shutdown.ts'
-import { withoutProxyObservations, withRelayPaths } from './patches/websocket-addresses.ts'
+import { withRelayPaths } from './patches/websocket-addresses.ts'
 import { RejoinDialer } from './rejoin-dialer.ts'
 import { defaultRelay, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
@@ -106,7 +106,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const services = {
     memoryPeerStore: memoryPeerStore(systemClock),
     // Identify runs once per connection. Gossipsub, the DHT and the relay client ignore a peer for which it timed out.
-    identify: withoutProxyObservations(identify({ runOnLimitedConnection: true, timeout: limits.dialTimeout })),
+    identify: shortIdentify(limits.dialTimeout, (protocol): boolean => host.handles(protocol)),
     ping: ping(),
     own: own.service,
     pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),

@@ -15,7 +15,6 @@ type Key = Parameters<StorePrunerComponents['datastore']['put']>[0]
 const SWEEP_INTERVAL_MS = 60_000
 /** An isolated node redials this many former members, so their addresses stay. */
 const RECENT_PEERS = 128
-const MESH_PROTOCOL_PREFIX = '/phoenix'
 const PROVIDER_PREFIX = '/dht/provider'
 const RECORD_PREFIX = '/dht/record/'
 
@@ -49,7 +48,7 @@ export class StorePruner implements Startable {
     events.addEventListener('peer:disconnect', ({ detail }) => {
       this.#touch(detail.toString())
       // This fails if the peer was never stored.
-      this.#disconnected(detail).catch(() => {})
+      this.#renewAddresses(detail).catch(() => {})
     })
   }
 
@@ -70,18 +69,10 @@ export class StorePruner implements Startable {
     this.#peers.set(peer, this.#clock.monotonic())
   }
 
-  /**
-   * The names of the mesh's protocols are the largest part of a peer's entry, and identify sends them again on the next
-   * connection. Other protocols stay, because libp2p searches the store for relays.
-   *
-   * The addresses are written again, so that a member which leaves the view after a long connection can still be dialled.
-   */
-  async #disconnected(peer: PeerId): Promise<void> {
-    const { peerStore, connectionManager } = this.#components
-    const { addresses, protocols } = await peerStore.get(peer)
-    if (connectionManager.getConnections(peer).length > 0) return
-    await peerStore.patch(peer, { protocols: protocols.filter((name) => !name.startsWith(MESH_PROTOCOL_PREFIX)) })
-    await peerStore.merge(peer, { addresses })
+  /** Stored addresses expire. A member that leaves the view after a long connection must still be dialable. */
+  async #renewAddresses(peer: PeerId): Promise<void> {
+    const { peerStore } = this.#components
+    await peerStore.merge(peer, { addresses: (await peerStore.get(peer)).addresses })
   }
 
   async sweep(now: number): Promise<void> {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mock } from 'node:test'
 import type { CircuitRelayService } from '@libp2p/circuit-relay-v2'
 import type { PeerId } from '@libp2p/interface'
@@ -69,18 +70,21 @@ describe('libp2p state of departed peers', () => {
     assert.ok((await stored()).includes(announced))
   })
 
-  it('keeps addresses but not mesh protocols, which return with the peer', async () => {
+  it('has the addresses and services of a peer, but not the names of its link protocols', async () => {
     const [node, peer] = [await loopback.start(LOOPBACK), await loopback.start(LOOPBACK)]
-    const protocol = '/phoenix/example/1.0.0'
-    await peer.libp2p.handle(protocol, () => {})
-    const stored = async (): Promise<string[]> => (await node.libp2p.peerStore.get(peer.peerId)).protocols
-    await node.host.dial(peer.host.addresses()[0]!)
-    await until(async () => (await stored()).includes(protocol))
-    await node.libp2p.hangUp(peer.peerId)
-    await until(async () => !(await stored()).includes(protocol))
-    assert.ok((await stored()).includes('/meshsub/1.1.0'))
-    await node.libp2p.dial(peer.peerId)
-    await until(async () => (await stored()).includes(protocol))
+    peer.host.handle('/phoenix/example/1.0.0', () => {})
+    await peer.libp2p.handle('/application/1.0.0', () => {})
+    await Promise.all([once(node.libp2p, 'peer:identify'), node.host.dial(peer.host.addresses()[0]!)])
+    const { protocols, addresses, metadata } = await node.libp2p.peerStore.get(peer.peerId)
+    assert.deepEqual(
+      peer.libp2p.getProtocols().filter((name) => !protocols.includes(name)),
+      ['/phoenix/example/1.0.0']
+    )
+    assert.deepEqual(
+      addresses.map(({ multiaddr, isCertified }) => [`${multiaddr}/p2p/${peer.peerId}`, isCertified]),
+      [[peer.host.addresses()[0], true]]
+    )
+    assert.equal(Buffer.from(metadata.get('ProtocolVersion')!).toString(), 'ipfs/0.1.0')
   })
 
   it('loses DHT records once they have expired', async () => {

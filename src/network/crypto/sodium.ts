@@ -25,10 +25,17 @@ export interface Sodium {
   ): number
 }
 
+let loaded: Sodium | undefined
+
+/** Returns libsodium if this process has already paid for loading it. */
+export function sodiumIfLoaded(): Sodium | undefined {
+  return loaded
+}
+
 /** Loads libsodium. Throws if the optional package is not installed, or has no binary for this system. */
 export function loadSodium(): Sodium {
   const require = createRequire(import.meta.url)
-  return require('sodium-native')
+  return (loaded ??= require('sodium-native') as Sodium)
 }
 
 let isMissing = false

@@ -1,4 +1,4 @@
-/** The subset of Protocol Buffers that AutoNAT and DCUtR need: varint, fixed64 and bytes. */
+/** The subset of Protocol Buffers that AutoNAT, DCUtR and Identify need: varint, fixed64 and bytes. */
 
 import { type Reader, reader, writer } from 'protons-runtime'
 import { MeshError } from '../../../protocols/errors.ts'

@@ -22,7 +22,8 @@ export class CipherState {
   #sodium: Sodium | undefined
   #untilSodium = MESSAGES_BEFORE_SODIUM
 
-  constructor(key: Uint8Array) {
+  constructor(key: Uint8Array, sodium?: Sodium) {
+    this.#sodium = sodium
     this.#key = key
   }
 

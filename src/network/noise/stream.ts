@@ -13,6 +13,7 @@ import {
   sendDisposable
 } from '../chunks.ts'
 import { TAG_BYTES } from '../crypto/cipher.ts'
+import { sodiumIfLoaded } from '../crypto/sodium.ts'
 import { LayeredStream } from '../layered-stream.ts'
 import { CipherState } from './cipher-state.ts'
 import { MAX_MESSAGE_BYTES, NoiseMessageReader, PREFIX_BYTES } from './message-reader.ts'
@@ -34,8 +35,8 @@ export class NoiseStream extends LayeredStream implements DirectSource {
 
   constructor(connection: MessageStream & Partial<LendingSource>, sendKey: Uint8Array, receiveKey: Uint8Array) {
     super(connection)
-    this.#sending = new CipherState(sendKey)
-    this.#receiving = new CipherState(receiveKey)
+    this.#sending = new CipherState(sendKey, sodiumIfLoaded())
+    this.#receiving = new CipherState(receiveKey, sodiumIfLoaded())
     this.#reader = new NoiseMessageReader((message) => this.#decrypt(message))
     readDirectly(connection, (chunk) => this.receive(chunk))
     connection.lendChunks?.((chunk) => this.#read(chunk))
