@@ -1,7 +1,7 @@
 /** Subscriber side of a partial view: keeps the publishers of this node's patterns in its view. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
+import { MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { PubSubComponents } from '../common/types.ts'
 
@@ -28,8 +28,6 @@ interface Meeting {
 const POLL_MS = 10
 /** How long two connected nodes may take to admit each other to their views. */
 const MEETING_TIMEOUT_MS = 10_000
-/** No view holds more. */
-const MAX_PUBLISHERS = MAX_DIGEST_ITEMS
 
 /** How long a publisher that was declared dead stays pinned. It may not have noticed, and then does not ask again. */
 const DEAD_PIN_MS = 600_000
@@ -72,7 +70,7 @@ export class PinnedPublishers {
    */
   discovered(peer: string, pattern: string): void {
     const isPinned = this.#publishers.has(peer) && this.#c.host.isConnected(peer)
-    if (isPinned || this.#meetings.has(peer) || this.#meetings.size >= MAX_PUBLISHERS) return
+    if (isPinned || this.#meetings.has(peer) || this.#meetings.size >= MAX_TRACKED_PEERS) return
     this.meet(peer, pattern)
     void this.connect(peer)
   }
@@ -132,7 +130,7 @@ export class PinnedPublishers {
   review(): void {
     const { membership, clock } = this.#c
     for (const [peer, since] of this.#dead) {
-      if (clock.monotonic() - since < DEAD_PIN_MS && this.#dead.size <= MAX_PUBLISHERS) return
+      if (clock.monotonic() - since < DEAD_PIN_MS && this.#dead.size <= MAX_TRACKED_PEERS) return
       this.#dead.delete(peer)
       const state = membership.member(peer)?.state
       if (state !== 'alive' && state !== 'suspect') this.remove(peer)

@@ -4,7 +4,7 @@ import { FRAME, MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/con
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { isLongPath } from '../../base/core/flow/adaptive-window.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Timer } from '../../base/ports.ts'
@@ -42,7 +42,6 @@ const TICK_MS = 500
 const HANDOVER_DELAY_MS = 1_000
 /** Bounds the groups that other nodes' reports of vacancies can create. */
 const MAX_GROUPS = 4_096
-const MAX_LOST_PEERS = 1_024
 const NO_GROUPS: readonly QueueGroup[] = []
 
 /** Publisher side of queue groups: tracks the announced members and drives one `QueueGroup` for each name. */
@@ -66,7 +65,7 @@ export class QueueDispatcher implements WaySender<string> {
   readonly #transfers = new WeakMap<Link, Transfer>()
   readonly #changed = new Set<QueueGroup>()
   /** The incarnations of the peers that were declared dead. */
-  readonly #lostPeers = new BoundedMap<string, number>(MAX_LOST_PEERS)
+  readonly #lostPeers = new BoundedMap<string, number>(MAX_TRACKED_PEERS)
   /** The drops since the last dispatch, by reason and queue. */
   readonly #drops = new Map<string, { queue: string; reason: QueueDropReason; messages: number }>()
   readonly #losses: QueueLosses

@@ -1,6 +1,6 @@
 /** Gives at-least-once subscriptions the broadcasts of a publisher that cannot open a stream to this node. */
 
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { channelOfPattern } from '../../base/core/topic.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { SteadyClock } from '../common/steady-clock.ts'
@@ -34,7 +34,6 @@ interface Broadcaster extends LastBroadcast {
 /** How long a publisher has to admit this node to its view and open a stream. */
 const WAIT_MS = 3_000
 const MAX_HELD_BYTES = 16 * 2 ** 20
-const MAX_PUBLISHERS = 1_024
 
 /**
  * The fallback serves a publisher whose view has no room for this node, or that cannot be dialled. A stream fetches the
@@ -42,7 +41,7 @@ const MAX_PUBLISHERS = 1_024
  */
 export class BroadcastFallback {
   readonly #c: BroadcastFallbackComponents
-  readonly #publishers = new BoundedMap<string, Broadcaster>(MAX_PUBLISHERS)
+  readonly #publishers = new BoundedMap<string, Broadcaster>(MAX_TRACKED_PEERS)
   #heldBytes = 0
 
   constructor(components: BroadcastFallbackComponents) {

@@ -2,7 +2,7 @@
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { describeThrown, MeshError } from '../../../protocols/errors.ts'
-import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { plural } from '../../base/plural.ts'
 import type { Timer } from '../../base/ports.ts'
@@ -56,7 +56,6 @@ interface Gap {
   size?: number
 }
 
-const MAX_PUBLISHERS = 4_096
 /** The weight of a stream's window of small messages, which a publisher may send after the queue has become full. */
 const IN_FLIGHT_WEIGHT = 4 * 2 ** 20
 /** How often a handler with a free slot checks whether waiting messages fill its queue. */
@@ -101,7 +100,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   readonly #queue: LeaseQueue<Item>
   readonly #unopened: PostponedQueue<Item>
   readonly #shedding = new SheddingPolicy()
-  readonly #publishers = new BoundedSet<string>(MAX_PUBLISHERS)
+  readonly #publishers = new BoundedSet<string>(MAX_TRACKED_PEERS)
   /** The number of loops that are working on a message. */
   #working = 0
   /** When a loop last took a message from the full queue. */

@@ -13,7 +13,7 @@ import type {
   SealedMessage,
   Who
 } from '../../../protocols/sealed/messages.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { Shares } from '../../base/core/flow/fair-share.ts'
 import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
@@ -45,7 +45,6 @@ interface PendingRequest {
 const MAX_CONCURRENT_REQUESTS = 64
 /** The least wait for an answer on a link that lives. It exceeds the round trip over a satellite. */
 const MIN_ANSWER_MS = 1_000
-const MAX_SILENT_PEERS = 4_096
 
 /** The code that a peer gave for refusing a request, if the error is such a refusal. */
 export function refusalCodeOf(error: unknown): unknown {
@@ -63,7 +62,7 @@ export class SealedExchange implements LinkHandler {
   readonly #asked: PendingCalls<string, SealedResponse, PendingRequest>
   readonly #answering = new Shares()
   /** When the first request that timed out was sent, for each peer that has not been heard from since. */
-  readonly #silentSince = new BoundedMap<string, number>(MAX_SILENT_PEERS)
+  readonly #silentSince = new BoundedMap<string, number>(MAX_TRACKED_PEERS)
 
   constructor(components: ExchangeComponents) {
     this.#components = components

@@ -6,7 +6,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { ID_PREFIX_LENGTH } from '../../../protocols/keys/constants.ts'
 import { GROUP_ID_BYTES, KEY_BYTES, MAX_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
 import type { Group, KeyAsk, Leave } from '../../../protocols/sealed/messages.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
@@ -35,7 +35,7 @@ export interface GroupSecretsComponents {
 }
 
 /** Size of each cache. Evicted entries can be derived or fetched again. */
-const MAX_CACHED = 4_096
+const MAX_CACHED = MAX_TRACKED_PEERS
 /** How often key holders' permissions are checked again. */
 const REVIEW_MS = 1_000
 

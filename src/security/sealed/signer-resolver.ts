@@ -1,5 +1,6 @@
 /** Finds the certificate that a publication was signed with, even if it has expired or its host is away. */
 
+import { MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { KeyCertificate, PublicationKeys } from '../keys/types.ts'
 import type { SealedRequest, SealedResponse } from './exchange.ts'
@@ -14,10 +15,11 @@ export interface SignerResolverComponents {
   readonly members: () => string[]
 }
 
-const MAX_CACHED = 4_096
 /** How long the publisher has to answer before other sources are used. */
 const HEAD_START_MS = 1_000
 const MEMBER_TIMEOUT_MS = 2_000
+/** The members that are asked first. Each round asks twice as many, because in a sparse overlay most have to be dialled. */
+const FIRST_ROUND = 64
 
 /**
  * The publisher is asked first, because it may know of a revocation that has not reached this node. A certificate is
@@ -26,7 +28,7 @@ const MEMBER_TIMEOUT_MS = 2_000
 export class SignerResolver {
   readonly #components: SignerResolverComponents
   /** By host and key id, so that one host's answer cannot poison another's entry. */
-  readonly #lookups = new PromiseCache<KeyCertificate | undefined>(MAX_CACHED)
+  readonly #lookups = new PromiseCache<KeyCertificate | undefined>(MAX_TRACKED_PEERS)
 
   constructor(components: SignerResolverComponents) {
     this.#components = components
@@ -48,18 +50,29 @@ export class SignerResolver {
     const { self, clock, keys } = this.#components
     if (peer === self) return keys.archived(key)
     const { promise, resolve, reject } = Promise.withResolvers<KeyCertificate | undefined>()
-    const timer = clock.after(HEAD_START_MS, () => this.#findElsewhere(peer, key).then(resolve, () => {}))
+    let isSettled = false
+    const search = (): Promise<KeyCertificate> => this.#findElsewhere(peer, key, () => !isSettled)
+    const timer = clock.after(HEAD_START_MS, () => search().then(resolve, () => {}))
     this.#ask(peer, key).then((certificate) => resolve(certificate ?? keys.archived(key)), reject)
-    return promise.finally(() => timer.cancel())
+    return promise.finally(() => {
+      isSettled = true
+      timer.cancel()
+    })
   }
 
   /** Rejects if no source has it. */
-  async #findElsewhere(publisher: string, key: string): Promise<KeyCertificate> {
+  async #findElsewhere(publisher: string, key: string, isWanted: () => boolean): Promise<KeyCertificate> {
     const { keys, members } = this.#components
     const archived = keys.archived(key)
     if (archived !== undefined) return archived
     const others = members().filter((peer) => peer !== publisher)
-    return Promise.any(others.map(async (peer) => (await this.#ask(peer, key, MEMBER_TIMEOUT_MS)) ?? Promise.reject()))
+    const ask = async (peer: string): Promise<KeyCertificate> =>
+      (await this.#ask(peer, key, MEMBER_TIMEOUT_MS)) ?? Promise.reject()
+    for (let count = FIRST_ROUND; others.length > 0 && isWanted(); count *= 2) {
+      const found = await Promise.any(others.splice(0, count).map(ask)).catch(() => undefined)
+      if (found !== undefined) return found
+    }
+    return Promise.reject()
   }
 
   async #ask(peer: string, key: string, timeoutMs?: number): Promise<KeyCertificate | undefined> {

@@ -1,5 +1,8 @@
 /** Collections with a maximum size, for state whose keys come from peers or callers. */
 
+/** The capacity of a table that needs an entry for every member: the largest view, and room for those that have left. */
+export const MAX_TRACKED_PEERS = 8_192
+
 /** A `Map` that evicts its oldest entry when it is over capacity. Use `set` for FIFO order and `touch` for LRU. */
 export class BoundedMap<K, V> extends Map<K, V> {
   readonly #capacity: number

@@ -1,8 +1,7 @@
 /** Detects at-most-once publications that later ones of their topic have overtaken on another path. */
 
-import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../../base/core/collections/bounded-map.ts'
 
-const MAX_PUBLISHERS = 1_024
 const MAX_TOPICS = 256
 
 /** A publication's position among its publisher's causal messages. */
@@ -16,7 +15,7 @@ export interface PublisherPosition {
  * cut off. That receiver may get the rest of the old path afterwards. Only publishers that have broadcast are tracked.
  */
 export class Overtaking {
-  readonly #publishers = new BoundedMap<string, BoundedMap<string, PublisherPosition>>(MAX_PUBLISHERS)
+  readonly #publishers = new BoundedMap<string, BoundedMap<string, PublisherPosition>>(MAX_TRACKED_PEERS)
 
   /** Records a delivery, or returns false if it would be out of order. */
   admit(publisher: string, topic: string, isBroadcast: boolean, position: PublisherPosition): boolean {

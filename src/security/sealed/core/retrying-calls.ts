@@ -1,6 +1,6 @@
 /** Retry state machine for key requests: exponential backoff, and an immediate retry when a peer returns. */
 
-import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../../base/core/collections/bounded-map.ts'
 import type { Machine, Sink } from '../../../base/core/machine.ts'
 
 export type CallInput =
@@ -27,7 +27,6 @@ interface Series {
   until: number
 }
 
-const MAX_PEERS = 4_096
 /** A call that is made this soon after another has timed out continues its series. */
 const SERIES_GAP_MS = 1_000
 const BACKOFF_BASE_MS = 500
@@ -35,7 +34,7 @@ const BACKOFF_MAX_MS = 8_000
 
 export class RetryingCalls implements Machine<CallInput, CallEffect> {
   readonly #calls = new Map<number, Call>()
-  readonly #series = new BoundedMap<string, Series>(MAX_PEERS)
+  readonly #series = new BoundedMap<string, Series>(MAX_TRACKED_PEERS)
 
   /** Monotonic time of the next `wake`, or Infinity. An early or spurious wake is harmless. */
   get due(): number {
