@@ -2,7 +2,7 @@
 
 import { pack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { BoundedSet } from '../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Member, MemberRecord } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
@@ -19,7 +19,7 @@ interface MemberRecordsComponents extends Pick<GroupComponents, 'name' | 'replic
   readonly mayHave: PlacementFailoverComponents['mayHave']
 }
 
-type RecordedMember = readonly [peer: string, record: { since: number; info: unknown }]
+type RecordedMember = { info: unknown }
 
 /** About one gossip round. */
 const RECONCILE_MS = 1_000
@@ -28,8 +28,6 @@ const RECONCILE_MS = 1_000
  * peers.
  */
 const GRACE_MS = 10_000
-/** A host that is forgotten fails over after the usual delay. */
-const MAX_DRAINED = 1_024
 
 /**
  * The leader reconciles the records with its membership view. Gossip comes first, since a node must join before it can
@@ -42,7 +40,9 @@ export class MemberRecords {
   /** When each recorded member was first missed, in monotonic ms. Only the leader fills and empties it. */
   readonly #absent = new Map<string, number>()
   /** The members that left after withdrawing as candidates. Followers note them too, in case they are elected. */
-  readonly #drained = new BoundedSet<string>(MAX_DRAINED)
+  readonly #drained = new BoundedSet<string>(MAX_TRACKED_PEERS)
+  /** The peers whose records may be out of date. Undefined if any may be, as on a new leader. */
+  #changedPeers: Set<string> | undefined
   readonly #orphans: PlacementFailover
   #timer: Timer | undefined
   #reconciling = false
@@ -67,6 +67,7 @@ export class MemberRecords {
         else this.#absent.delete(peer)
         if (gone && event.reason === 'left' && !isCandidate(event.member)) this.#drained.add(peer)
         else this.#drained.delete(peer)
+        this.#changedPeers?.add(peer)
         void this.#reconcile()
       })
     ]
@@ -84,6 +85,7 @@ export class MemberRecords {
   }
 
   #changed(): void {
+    this.#changedPeers = undefined
     if (this.#leads) {
       void this.#reconcile()
       return
@@ -101,6 +103,7 @@ export class MemberRecords {
       for (const command of this.#orphaned()) await this.#propose(command)
     } catch (error) {
       // The next pass or the next leader retries.
+      this.#changedPeers = undefined
       if (!(error instanceof MeshError)) throw error
     } finally {
       this.#reconciling = false
@@ -120,25 +123,44 @@ export class MemberRecords {
     if (!this.#leads) return []
     const { replica } = this.#components
     const placements = replica.query('members', { placements: true }) as PlacementTable
-    const hosts = (replica.query('members', { members: true }) as readonly RecordedMember[]).map(([peer]) => peer)
-    return this.#orphans.dueCommands(placements, new Set(hosts))
+    return this.#orphans.dueCommands(placements, {
+      has: (peer) => this.#recordOf(peer) !== undefined,
+      keys: () => this.#recordedPeers()
+    })
+  }
+
+  #recordOf(peer: string): RecordedMember | undefined {
+    return this.#components.replica.query('members', { member: peer }) as RecordedMember | undefined
+  }
+
+  #recordedPeers(): string[] {
+    return (this.#components.replica.query('members', { members: true }) as [string][]).map(([peer]) => peer)
   }
 
   /** Returns the commands that bring the records up to date. */
   #missing(): object[] {
-    const { membership, replica, clock } = this.#components
-    const recorded = new Map(replica.query('members', { members: true }) as readonly RecordedMember[])
-    const known = new Map([membership.self, ...Array.from(membership.members(), ({ record }) => record)].map(named))
-    const missing: object[] = []
-    for (const [peer, record] of known) {
-      const info = infoOf(record)
-      const before = recorded.get(peer)
-      if (before === undefined || !same(before.info, info)) missing.push({ joined: peer, info })
-    }
+    const { membership, clock } = this.#components
+    const { self } = membership
+    const everyPeer = (): string[] => [
+      self.peer,
+      ...Array.from(membership.members(), ({ record }) => record.peer),
+      ...this.#recordedPeers()
+    ]
+    const peers = new Set([...(this.#changedPeers ?? everyPeer()), ...this.#absent.keys()])
+    this.#changedPeers = new Set()
     const now = clock.monotonic()
-    for (const peer of this.#absent.keys()) if (known.has(peer) || !recorded.has(peer)) this.#absent.delete(peer)
-    for (const peer of recorded.keys()) {
-      if (known.has(peer)) continue
+    const missing: object[] = []
+    for (const peer of peers) {
+      const member = membership.member(peer)
+      const isLive = member?.state === 'alive' || member?.state === 'suspect'
+      const record = peer === self.peer ? self : isLive ? member.record : undefined
+      const recorded = this.#recordOf(peer)
+      if (record !== undefined || recorded === undefined) {
+        this.#absent.delete(peer)
+        if (record && !(recorded && same(recorded.info, infoOf(record))))
+          missing.push({ joined: peer, info: infoOf(record) })
+        continue
+      }
       const since = this.#drained.has(peer) ? Number.NEGATIVE_INFINITY : (this.#absent.get(peer) ?? now)
       this.#absent.set(peer, since)
       // Absence from a partial view proves nothing.
@@ -154,6 +176,7 @@ export class MemberRecords {
     const { name: group, emit } = this.#components
     const changed = joined === undefined ? outcome.value === true : outcome.value === index
     const peer = joined ?? left
+    if (peer !== undefined) this.#changedPeers?.add(peer)
     if (changed && peer !== undefined) {
       emit({ kind: 'member-recorded', group, peer, change: joined === undefined ? 'left' : 'joined', index })
     }
@@ -162,10 +185,6 @@ export class MemberRecords {
 
 function isCandidate({ entries }: Member): boolean {
   return entries.values().some(({ key, value }) => value !== undefined && key.startsWith(CANDIDATE_PREFIX))
-}
-
-function named(record: MemberRecord): [peer: string, record: MemberRecord] {
-  return [record.peer, record]
 }
 
 function infoOf({ name, region, zone }: MemberRecord): object {

@@ -3,6 +3,12 @@
 import type { Clock } from '../base/ports.ts'
 import type { PlacementRecord } from './placement-record.ts'
 
+/** The recorded members. Listing them takes time in the size of the mesh. */
+interface Hosts {
+  has(peer: string): boolean
+  keys(): Iterable<string>
+}
+
 export interface PlacementFailoverComponents {
   readonly clock: Clock
   /** Whether the host is alive and has registered the agent, active or not. */
@@ -36,7 +42,7 @@ export class PlacementFailover {
   }
 
   /** Returns the placement commands that are due. `hosts` are the recorded members. */
-  dueCommands(placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
+  dueCommands(placements: PlacementTable, hosts: Hosts): object[] {
     const { clock, lost, hasDrained } = this.#components
     const now = clock.monotonic()
     const orphans = placements.filter(([agent, record]) => this.#isOrphan(agent, record, hosts))
@@ -54,20 +60,19 @@ export class PlacementFailover {
   }
 
   /** If a move is in progress, a live destination completes it by itself. */
-  #isOrphan(agent: string, { at, to }: PlacementRecord, hosts: ReadonlySet<string>): boolean {
+  #isOrphan(agent: string, { at, to }: PlacementRecord, hosts: Hosts): boolean {
     if (hosts.has(at)) return false
     return to === undefined || !hosts.has(to) || !this.#components.mayHave(agent, to)
   }
 
-  #reassign(agents: readonly string[], placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
-    const counts = new Map(Array.from(hosts, (host) => [host, 0]))
+  #reassign(agents: readonly string[], placements: PlacementTable, hosts: Hosts): object[] {
+    const all = [...hosts.keys()]
+    const counts = new Map<string, number>()
     const count = (host: string): number => counts.get(host) ?? 0
     for (const [, { at }] of placements) counts.set(at, count(at) + 1)
     const commands: object[] = []
     for (const agent of agents) {
-      const [at] = [...hosts]
-        .filter((host) => this.#components.mayHave(agent, host))
-        .sort((a, b) => count(a) - count(b))
+      const [at] = all.filter((host) => this.#components.mayHave(agent, host)).sort((a, b) => count(a) - count(b))
       if (at === undefined) continue
       counts.set(at, count(at) + 1)
       commands.push({ place: agent, at })

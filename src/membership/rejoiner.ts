@@ -18,6 +18,9 @@ const SEARCH_INTERVAL_MS = 250
 /** A member's new addresses cause no event, so the view is also polled. */
 const REVIEW_INTERVAL_MS = 5_000
 
+/** Choosing the peers to remember takes time in the size of the view, so a node pauses for each member beyond `free`. */
+const SELECTION_PAUSE = { free: 50, msPerMember: 25 }
+
 const REASONS: Readonly<Record<PeersForgottenEvent['reason'], string>> = {
   restored: 'its data folder was restored, repaired or copied',
   'bootstrap-changed': 'it has none of its earlier bootstrap addresses',
@@ -51,6 +54,7 @@ export class Rejoiner {
   #reviewTimer: Timer | undefined
   /** Monotonic ms. */
   #reviewedAt = Number.NEGATIVE_INFINITY
+  #selectAt = Number.NEGATIVE_INFINITY
   #unsubscribe: (() => void) | undefined
 
   constructor(components: Components) {
@@ -122,10 +126,16 @@ export class Rejoiner {
     if (bootstrap !== undefined) {
       this.#endSearch()
       const seeds = seedsOf(bootstrap, host.peer, host.addresses())
-      if (!memory.joined(seeds, members)) this.#announce(memory.tag, 'other-mesh')
+      if (!memory.joined(seeds, members)) {
+        this.#announce(memory.tag, 'other-mesh')
+        this.#selectAt = this.#reviewedAt
+      }
     }
     // Reaching a remembered peer counts as a join, so peers that were met outside the mesh must not be remembered.
-    if (membership.isJoined) memory.observe(members, membership.self, clock.now())
+    if (membership.isJoined && (isLast || this.#reviewedAt >= this.#selectAt)) {
+      memory.observe(members, membership.self, clock.now())
+      this.#selectAt = this.#reviewedAt + (members.length - SELECTION_PAUSE.free) * SELECTION_PAUSE.msPerMember
+    }
     holders.save(isLast)
     // On a full disk, a failing write would take the other writes of its group with it.
     const record = store.full ? undefined : memory.takeWrite(clock.monotonic(), isLast)

@@ -221,6 +221,8 @@ class PendingPublish implements IntrusiveSetMember {
   transfer: { timeLeft(): number; describe?(): string } | undefined
   readonly #clock: Clock
   readonly #grace: number
+  /** Each peer's place in `result.peers`. */
+  readonly #indexes = new Map<string, number>()
   #left = 0
   #timer: Timer | undefined
 
@@ -253,9 +255,9 @@ class PendingPublish implements IntrusiveSetMember {
 
   #add(peer: string, subscribers: number): void {
     this.result.subscribers += subscribers
-    const known = this.result.peers.find((other) => other.peer === peer)
-    if (known === undefined) this.result.peers.push({ peer, subscribers })
-    else known.subscribers += subscribers
+    const index = this.#indexes.get(peer) ?? this.result.peers.push({ peer, subscribers: 0 }) - 1
+    this.#indexes.set(peer, index)
+    this.result.peers[index]!.subscribers += subscribers
   }
 
   /** Once the target is met, a short grace period lets the remaining peers appear in the result. */

@@ -5,7 +5,7 @@ import { AWAY, AWAY_PREFIX, type AwayEntry, readAwayEntry } from '../../protocol
 import type { Clock } from '../base/ports.ts'
 import type { Reconnections } from '../links/resumption/reconnections.ts'
 import { isAnnouncer } from '../membership/announcers.ts'
-import type { Member } from '../membership/core/types.ts'
+import type { Member, MembershipEvent } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
 
 export interface AbsenceReportsComponents {
@@ -30,6 +30,8 @@ interface Report extends Omit<AwayEntry, 'instances'> {
 export class AbsenceReports {
   readonly #components: AbsenceReportsComponents
   readonly #reports = new Map<string, Report>()
+  /** The live members that have announced a report. They are few, so a search need not visit the whole view. */
+  readonly #announcers = new Map<string, Member>()
 
   constructor(components: AbsenceReportsComponents) {
     this.#components = components
@@ -41,6 +43,13 @@ export class AbsenceReports {
 
   all(): Iterable<[peer: string, report: Readonly<Report>]> {
     return this.#reports
+  }
+
+  /** Call it first for each event of the membership. */
+  track(event: MembershipEvent): void {
+    const { peer } = event.member.record
+    if (event.kind === 'member-down') this.#announcers.delete(peer)
+    else if (event.kind === 'entry' && event.entry.key.startsWith(AWAY_PREFIX)) this.#announcers.set(peer, event.member)
   }
 
   /** Call it when membership declares a member dead. */
@@ -90,20 +99,24 @@ export class AbsenceReports {
 
   /** The latest deadline comes first. */
   #entriesAbout(peer: string): AwayEntry[] {
-    return [...this.#components.membership.members()]
+    return [...this.#announcers.values()]
       .flatMap(({ entries }) => readAwayEntry(entries.get(AWAY_PREFIX + peer)?.value) ?? [])
       .sort((a, b) => b.until - a.until)
   }
 
-  /** Updates this node's entries. `missingOn` returns undefined for a host that is no longer expected. */
-  update(missingOn: (peer: string) => Pick<AwayEntry, 'instances'> | undefined): void {
+  /** Updates this node's entries. `hostOf` returns undefined for a host that is no longer expected. */
+  update<Host>(
+    hostOf: (peer: string) => Host | undefined,
+    missingOn: (host: Host) => Pick<AwayEntry, 'instances'>
+  ): void {
     if (this.#reports.size === 0) return
     const announces = isAnnouncer(this.#components.membership)
     for (const [peer, report] of this.#reports) {
-      const missing = missingOn(peer)
+      const host = hostOf(peer)
       const isNeeded = (): boolean => report.source !== 'adopted' || !this.isAnnouncedElsewhere(peer)
-      if (missing === undefined) this.#forget(peer)
-      else if (report.announced !== undefined || (announces && isNeeded())) this.#announce(peer, report, missing)
+      if (host === undefined) this.#forget(peer)
+      else if (report.announced !== undefined || (announces && isNeeded()))
+        this.#announce(peer, report, missingOn(host))
     }
   }
 

@@ -60,6 +60,7 @@ export class AbsentHosts {
 
   #memberChanged(event: MembershipEvent): void {
     const { peer, incarnation } = event.member.record
+    this.#reports.track(event)
     if (event.kind === 'entry') {
       if (this.#unawaited.has(peer)) this.#drop(peer, [this.#unawaited])
       const { key } = event.entry
@@ -92,8 +93,8 @@ export class AbsentHosts {
   /** The reports about the hosts that are still expected, for the next process of this node. */
   records(): AwayRecord[] {
     return [...this.#reports.all()].flatMap(([peer, { name, incarnation, until, isAwaited }]): AwayRecord[] => {
-      const missing = this.#missingOn(peer)
-      return missing === undefined ? [] : [[peer, { name, incarnation, until, isAwaited, ...missing }]]
+      const host = this.#hostOf(peer)
+      return host === undefined ? [] : [[peer, { name, incarnation, until, isAwaited, ...missingOn(host) }]]
     })
   }
 
@@ -169,19 +170,13 @@ export class AbsentHosts {
     this.#isCheckDue = true
     queueMicrotask(() => {
       this.#isCheckDue = false
-      this.#reports.update((peer) => this.#missingOn(peer))
+      this.#reports.update((peer) => this.#hostOf(peer), missingOn)
       this.#waiters.checkAll()
     })
   }
 
-  #missingOn(peer: string): Pick<AwayEntry, 'instances'> | undefined {
-    const host = this.#hosts.get(peer) ?? this.#unawaited.get(peer)
-    if (host === undefined) return undefined
-    const instances = instancesOf(host)
-      .take(MAX_AWAY_INSTANCES + 1)
-      .map(({ name, instance, operations }) => [name, instance, operations && [...operations]] as const)
-      .toArray()
-    return { instances: host.isUnlisted || instances.length > MAX_AWAY_INSTANCES ? undefined : instances }
+  #hostOf(peer: string): AbsentHost | undefined {
+    return this.#hosts.get(peer) ?? this.#unawaited.get(peer)
   }
 
   get isEmpty(): boolean {
@@ -195,9 +190,13 @@ export class AbsentHosts {
     const needed = operation === undefined ? [] : this.#needed({ name, operation }, constraints)
     if (needed.length > 0) return peersOf(needed)
     const group = router.group(name)
-    const members = (group && constraints && only(group, constraints))?.members ?? [...(group?.members() ?? [])]
-    const peers = members.filter((member) => fits(member, constraints)).map(({ target }) => target.locality.peer)
-    if (!peers.every((peer) => reconnections.isReconnecting(peer))) return []
+    const members = (group && constraints && only(group, constraints))?.members ?? group?.members() ?? []
+    const peers: string[] = []
+    for (const member of members) {
+      if (!fits(member, constraints)) continue
+      if (!reconnections.isReconnecting(member.target.locality.peer)) return []
+      peers.push(member.target.locality.peer)
+    }
     return [...peers, ...peersOf(this.lost(name, constraints))]
   }
 
@@ -347,6 +346,14 @@ function add({ agents }: AbsentHost, name: string, lost: LostInstance): void {
 
 function instancesOf({ agents }: AbsentHost): IteratorObject<NamedInstance> {
   return agents.entries().flatMap(([name, instances]) => instances.values().map((lost) => ({ ...lost, name })))
+}
+
+function missingOn(host: AbsentHost): Pick<AwayEntry, 'instances'> {
+  const instances = instancesOf(host)
+    .take(MAX_AWAY_INSTANCES + 1)
+    .map(({ name, instance, operations }) => [name, instance, operations && [...operations]] as const)
+    .toArray()
+  return { instances: host.isUnlisted || instances.length > MAX_AWAY_INSTANCES ? undefined : instances }
 }
 
 function peersOf(instances: readonly LostInstance[]): string[] {

@@ -3,6 +3,7 @@
 import { propertyOf } from '../../protocols/errors.ts'
 import { parseDurations, parseOperations } from '../../protocols/jobs/operations.ts'
 import { BoundedMap } from '../base/core/collections/bounded-map.ts'
+import { sharedSet } from '../base/core/collections/shared-set.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
@@ -174,14 +175,9 @@ export class RouteSync {
 
   #add(name: string, instance: string, peer: string, announcement: unknown): void {
     const known = this.#router.group(name)?.member(peer, instance) !== undefined
-    const member = this.#router.add(
-      name,
-      peer,
-      instance,
-      coordinatedBy(announcement),
-      true,
-      parseOperations(announcement)
-    )
+    const announced = parseOperations(announcement)
+    const operations = announced && sharedSet(announced)
+    const member = this.#router.add(name, peer, instance, coordinatedBy(announcement), true, operations)
     member.target.group.announceDurations(member, parseDurations(announcement))
     if (!known) this.#up(name, instance, peer)
   }

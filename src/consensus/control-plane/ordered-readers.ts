@@ -43,7 +43,7 @@ export class OrderedReaders {
     return (
       this.#timer !== undefined ||
       this.isReady ||
-      [...membership.members()].some(({ entries }) => entries.has(PUBLISHING_KEY))
+      Iterator.from(membership.members()).some(({ entries }) => entries.has(PUBLISHING_KEY))
     )
   }
 
@@ -62,7 +62,8 @@ export class OrderedReaders {
   #poll(deadline: number): void {
     const { clock, membership, ready } = this.#components
     const entry = groupEntry(CONTROL_PLANE)
-    this.isReady = clock.monotonic() >= deadline || [...membership.members()].every(({ entries }) => entries.has(entry))
+    this.isReady =
+      clock.monotonic() >= deadline || Iterator.from(membership.members()).every(({ entries }) => entries.has(entry))
     if (this.isReady) ready()
     else this.#timer = clock.after(POLL_MS, () => this.#poll(deadline))
   }

@@ -2,6 +2,7 @@
 
 import { CHANNELS } from '../../../protocols/publish-subscribe/constants.ts'
 import { PatternTrie } from '../../base/core/collections/pattern-trie.ts'
+import { sharedSet } from '../../base/core/collections/shared-set.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 
 /** The announcement of one pattern, stored under `subscription/<id>` in the membership view. */
@@ -76,7 +77,7 @@ function isCount(value: unknown): value is number {
 
 export function readChannels(value: unknown): ReadonlySet<number> {
   if (!Array.isArray(value) || value.length > CHANNELS) return NONE
-  return new Set(value.filter((channel) => Number.isInteger(channel) && channel >= 0 && channel < CHANNELS))
+  return sharedSet(value.filter((channel) => Number.isInteger(channel) && channel >= 0 && channel < CHANNELS))
 }
 
 /** Index from topics to subscribed peers. */

@@ -92,7 +92,8 @@ export class TargetFlow {
 
 /** The flows of one agent name, by type. */
 export class Flows {
-  readonly #flows = new Map<string, Flow>()
+  /** Undefined until the first call, because a node calls few of the names in a large mesh. */
+  #flows: Map<string, Flow> | undefined
   #rest: Flow | undefined
   /** Caches the last lookup. */
   #type: string | undefined
@@ -105,11 +106,12 @@ export class Flows {
   }
 
   *all(): Iterable<Flow> {
-    yield* this.#flows.values()
+    yield* this.#flows?.values() ?? []
     if (this.#rest !== undefined) yield this.#rest
   }
 
   #find(type: string): Flow {
+    this.#flows ??= new Map()
     const known = this.#flows.get(type)
     if (known !== undefined) return known
     if (this.#flows.size === MAX_FLOWS) return (this.#rest ??= new Flow(MAX_FLOWS))

@@ -1,7 +1,7 @@
 /** The routing table: chooses the agent instance for each message. */
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
-import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { internalize } from '../../base/core/internalize.ts'
 import { distanceBetween, isNearer, LAN_MS, type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
@@ -16,7 +16,7 @@ import type { EjectionEvent, OutlierDetector, Party } from './outlier-detector.t
 import { RandomIntegers } from './random-integers.ts'
 import { allows, choose, fits, isPinned, only, type RouteConstraints, unwantedBy } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
-import { ANY_INSTANCE, admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
+import { ANY_INSTANCE, admits, appended, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
 import { Throttle } from './throttle.ts'
 import { type TimedCall, TimeoutCircuits } from './timeout-circuits.ts'
 import type { Waiter, WaitQueue } from './wait-queue.ts'
@@ -24,7 +24,6 @@ import type { Waiter, WaitQueue } from './wait-queue.ts'
 /** How long a worker's answer that it lacks a handler is believed, unless it announces a change. */
 const LACK_MEMORY_MS = 5_000
 const MAX_LACKS = 256
-const MAX_DEPARTED = 4_096
 /** The instances that are asked before an item counts as invalid. */
 const MAX_OFFERS = 32
 /** The names, and the operations of each, that are remembered after their instances have gone. */
@@ -67,11 +66,13 @@ export class Router {
   readonly #events: Sink<CircuitEvent | EjectionEvent>
   readonly #defer: Defer
   readonly #localities = new Map<string, Locality>()
-  /** Target counts of nodes known only through `add`. Such a node is forgotten with its last target. */
-  readonly #assumed = new Map<string, number>()
+  /** The targets on each node that has any. */
+  readonly #targets = new Map<string, Target[]>()
+  /** The nodes known only through `add`. Such a node is forgotten with its last target. */
+  readonly #assumed = new Set<string>()
   /** The instances that left together with their node. */
-  readonly #departed = new BoundedSet<string>(MAX_DEPARTED)
-  readonly #announced = new BoundedMap<string, Set<number>>(MAX_ANNOUNCED)
+  readonly #departed = new BoundedSet<string>(MAX_TRACKED_PEERS)
+  readonly #announced = new BoundedMap<string, ReadonlySet<number>>(MAX_ANNOUNCED)
   readonly #groups = new Map<string, TargetGroup>()
   readonly #topology: Topology = { version: 0, isWide: false }
   readonly #used: TargetGroup[] = []
@@ -146,22 +147,21 @@ export class Router {
     let locality = this.#localities.get(peer)
     if (locality === undefined) {
       locality = this.locate({ peer, region: undefined, zone: undefined })
-      this.#assumed.set(peer, 0)
+      this.#assumed.add(peer)
     }
     let group = this.#groups.get(name)
     if (group === undefined)
       this.#groups.set(name, (group = new TargetGroup(name, this.settings, this.#draws, this.#topology)))
-    const targets = this.#assumed.get(peer)
     const known = group.targets.has(peer)
-    if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
     const { size } = group
     const member = group.add(locality, instance, coordinated, listed)
+    if (!known) this.#targets.set(locality.peer, appended(this.#targets.get(peer), member.target))
     member.rejoined ||= this.#departed.delete(`${peer}/${instance}`)
     const changed = group.announce(member, operations) || group.size > size
     if (changed && operations?.size) {
-      const earlier = this.#announced.get(name) ?? new Set()
-      for (const id of operations) if (earlier.size < MAX_ANNOUNCED) earlier.add(id)
-      this.#announced.touch(name, earlier)
+      const earlier = this.#announced.get(name) ?? operations
+      const hasNews = earlier.size < MAX_ANNOUNCED && operations.values().some((id) => !earlier.has(id))
+      this.#announced.touch(name, hasNews ? new Set([...earlier, ...operations].slice(0, MAX_ANNOUNCED)) : earlier)
     }
     // A new target adds capacity, and no completion would wake the waiters.
     if (!known) this.#wakeAll(group.flows.all())
@@ -181,13 +181,15 @@ export class Router {
 
   /** Forgets the node and every member on it. */
   removePeer(peer: string): void {
-    for (const group of this.#groups.values()) {
-      for (const { instance, target } of [...(group.targets.get(peer)?.members ?? [])]) {
-        if (instance !== ANY_INSTANCE && !target.locality.foreign) this.#departed.add(`${peer}/${instance}`)
-        this.remove(group.name, peer, instance)
-      }
+    for (const { instance, target } of this.#membersAt(peer)) {
+      if (instance !== ANY_INSTANCE && !target.locality.foreign) this.#departed.add(`${peer}/${instance}`)
+      this.remove(target.agent, peer, instance)
     }
     if (peer !== this.#self.peer) this.#localities.delete(peer)
+  }
+
+  #membersAt(peer: string): Member[] {
+    return this.#targets.get(peer)?.flatMap(({ members }) => members) ?? []
   }
 
   /** The number of known nodes, including this one, for leak tests. */
@@ -573,13 +575,11 @@ export class Router {
     this.#wakeAll(target.flows)
     this.#wakeAll(target.group.flows.all())
     const { peer } = target.locality
-    const targets = this.#assumed.get(peer)
-    if (targets === undefined) return
-    if (targets > 1) this.#assumed.set(peer, targets - 1)
-    else {
-      this.#assumed.delete(peer)
-      this.#localities.delete(peer)
-    }
+    const targets = this.#targets.get(peer)!
+    targets.splice(targets.indexOf(target), 1)
+    if (targets.length > 0) return
+    this.#targets.delete(peer)
+    if (this.#assumed.delete(peer)) this.#localities.delete(peer)
   }
 
   #forget(target: Target): void {
@@ -590,13 +590,11 @@ export class Router {
 
   /** Recreates a node's members after its region or zone changed. */
   #relocate(from: Locality, to: Locality): void {
-    for (const group of [...this.#groups.values()]) {
-      const target = group.targets.get(from.peer)
-      if (target === undefined) continue
-      const members = [...target.members]
-      for (const { instance } of members) this.remove(group.name, from.peer, instance)
+    for (const { agent, members: current } of [...(this.#targets.get(from.peer) ?? [])]) {
+      const members = [...current]
+      for (const { instance } of members) this.remove(agent, from.peer, instance)
       for (const { instance, coordinated, listed, operations, durations } of members) {
-        const moved = this.add(group.name, to.peer, instance, coordinated, listed, operations)
+        const moved = this.add(agent, to.peer, instance, coordinated, listed, operations)
         if (durations !== undefined) moved.target.group.announceDurations(moved, durations)
       }
     }

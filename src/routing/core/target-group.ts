@@ -29,7 +29,7 @@ export interface TimeoutCircuit {
 export interface Target {
   readonly agent: string
   readonly locality: Locality
-  readonly members: Member[]
+  members: Member[]
   /** Undefined unless contact was lost recently. */
   circuit: CircuitBreaker | undefined
   /** When its previous breaker was last probed, in monotonic ms. */
@@ -94,7 +94,7 @@ export class TargetGroup {
   #durations: Map<number, number> | undefined
   /** It has had a choice to make since the router last asked. */
   isUsed = false
-  readonly #listed: Member[] = []
+  #listed: Member[] = []
   /** See `Bands`. They hold for this version of the topology, which is -1 after the members have changed. */
   #bands: readonly (readonly Member[])[] = []
   #unmeasured = -1
@@ -219,8 +219,8 @@ export class TargetGroup {
       lacks: undefined
     }
     this.#uniform = this.#consensusGroups = undefined
-    target.members.push(member)
-    if (listed) this.#listed.push(member)
+    target.members = appended(target.members, member)
+    if (listed) this.#listed = appended(this.#listed, member)
     this.#version = -1
     this.#size++
     return member
@@ -411,6 +411,13 @@ function precedes(a: Member, b: Member): boolean {
   return a.target.locality.peer === b.target.locality.peer
     ? a.instance < b.instance
     : a.target.locality.peer < b.target.locality.peer
+}
+
+/** Most lists keep a single item, and `push` to an empty array reserves room for 17. */
+export function appended<T>(list: T[] | undefined, item: T): T[] {
+  if (!list?.length) return [item]
+  list.push(item)
+  return list
 }
 
 /** Removes a member by moving the last one into its slot. */

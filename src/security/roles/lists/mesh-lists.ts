@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { LISTS_ENTRY, MAX_LIST_BYTES, MAX_LISTS, MAX_RETURNED_LISTS } from '../../../../protocols/roles/constants.ts'
 import type { Chain } from '../../../../protocols/roles/messages.ts'
-import { BoundedMap, BoundedSet } from '../../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet, MAX_TRACKED_PEERS } from '../../../base/core/collections/bounded-map.ts'
 import type { Links } from '../../../links/types.ts'
 import type { Membership } from '../../../membership/types.ts'
 import type { Store } from '../../../storage/types.ts'
@@ -22,7 +22,6 @@ import { ListStore } from './list-store.ts'
 import { digestOf, hasExtraEntries, type SignedList, verifyList } from './signed-list.ts'
 
 const CRL_OPTION = 'security.certificate.crl'
-const MAX_COMPARED = 1_024
 const DIGEST_DIGITS = 16
 
 /** Each completes the sentence "A revocation list from … ". */
@@ -36,7 +35,7 @@ type Problem = keyof typeof PROBLEMS
 
 export interface MeshListsComponents extends Pick<FeatureContext<RoleEvent>, 'host' | 'clock' | 'rng' | 'emit'> {
   links: Links
-  membership: Pick<Membership, 'members' | 'set'>
+  membership: Pick<Membership, 'members' | 'set' | 'subscribe'>
   store: () => Store
   /** The authority never takes an entry back, so an older list stays in force until a newer one has all its entries. */
   onlyGrows?: boolean
@@ -60,15 +59,21 @@ export class MeshLists implements SharedRevocations {
   /** The ids of the lists that peers need not return. */
   readonly #seen = new BoundedSet<string>(8 * MAX_LISTS)
   /** Both digests at the last comparison with each member. */
-  readonly #compared = new BoundedMap<string, string>(MAX_COMPARED)
+  readonly #compared = new BoundedMap<string, string>(MAX_TRACKED_PEERS)
   /** The stored lists whose signers are trusted now. */
   #held: readonly SignedList[] = []
   #digest: string | undefined
+  /** False while every member is known to announce `#digest`, so that `tick` need not visit them. */
+  #mayDiffer = true
   #opening: Promise<void> | undefined
   #state: 'new' | 'open' | 'stopped' = 'new'
 
   constructor(components: MeshListsComponents) {
     this.#components = components
+    components.membership.subscribe((event) => {
+      if (event.kind === 'entry' && event.entry.key === LISTS_ENTRY)
+        this.#mayDiffer ||= event.entry.value !== this.#digest
+    })
     this.#store = new ListStore(components.store, components.clock)
     this.#exchange = new ListExchange({
       ...components,
@@ -222,10 +227,11 @@ export class MeshLists implements SharedRevocations {
 
   /** Call it once a second. Anti-entropy with a random member carries lists past nodes that cannot forward them. */
   tick(): void {
-    if (this.#state !== 'open') return
+    if (this.#state !== 'open' || !this.#mayDiffer) return
     const { rng } = this.#components
     const members = this.#members().filter(({ digest }) => digest !== undefined)
-    if (members.every(({ digest }) => digest === this.#digest)) return
+    this.#mayDiffer = members.some(({ digest }) => digest !== this.#digest)
+    if (!this.#mayDiffer) return
     const { peer, digest } = members[Math.floor(rng.random() * members.length)]!
     const pair = `${this.#digest} ${digest}`
     if (digest === this.#digest || this.#compared.get(peer) === pair) return
@@ -244,6 +250,7 @@ export class MeshLists implements SharedRevocations {
     this.#held = this.#store.all.filter(({ signer }) => this.#isTrusted(signer))
     const digest = digestOf(...this.#held.map(({ id }) => id).sort()).slice(0, DIGEST_DIGITS)
     if (digest !== this.#digest) membership.set(LISTS_ENTRY, digest)
+    this.#mayDiffer ||= digest !== this.#digest
     this.#digest = digest
     for (const peer of host.connected()) void this.#exchange.offer(peer)
   }
