@@ -56,6 +56,8 @@ export interface RunOptions {
 }
 
 const RUN_LIMIT_MS = 60_000
+/** A node bootstraps from the running nodes, or from this many of them. It reads its list again every 10 s. */
+const MAX_BOOTSTRAP = 100
 /** All hosts can bind the same port, because each has its own address. */
 const DATAGRAMS = '0.0.0.0:4002'
 
@@ -316,7 +318,8 @@ export class Mesh implements AsyncDisposable {
     const settings = this.#known(i)
     if (this.#addresses.has(i)) this.crash(i)
     const { address, ...place } = await this.#world.place(label(i))
-    const bootstrap = [...this.#addresses.values()]
+    const stride = Math.ceil(this.#addresses.size / MAX_BOOTSTRAP)
+    const bootstrap = [...this.#addresses.values()].filter((_, at) => at % stride === 0)
     const controlPlane = { ...settings.controlPlane, voters: this.#voters }
     const given = { ...settings, bootstrap, transports: this.#transports, controlPlane }
     const config = resolveSimulatedConfig({ name: label(i), ...given }, place.disk !== undefined)

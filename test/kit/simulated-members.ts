@@ -50,7 +50,8 @@ export interface SimulatedMember {
 }
 
 interface CrowdOptions extends WorldOptions {
-  nodes: readonly SimulatedNodeOptions[]
+  /** The whole nodes, at least four. */
+  nodes: number
   /** The simulated members that may ever join. */
   identities: number
 }
@@ -58,9 +59,11 @@ interface CrowdOptions extends WorldOptions {
 /** Starts whole nodes that know each other, and a stand-in whose members have not joined yet. */
 export async function createCrowd({ nodes, identities, ...conditions }: CrowdOptions): Promise<[Mesh, StandIn]> {
   const world = new World(conditions)
-  const mesh = new Mesh(world, nodes, [], {})
-  for (const i of nodes.keys()) await mesh.restart(i)
-  await mesh.run(Promise.all(mesh.nodes.map((node) => node.ready({ peers: nodes.length - 1 }))))
+  // A node with a free slot in its active view would keep dialling simulated members.
+  const options: SimulatedNodeOptions = { overlay: { type: 'hyparview', activeView: nodes - 1 }, logger: false }
+  const mesh = new Mesh(world, Array(nodes).fill(options), [], {})
+  for (let i = 0; i < nodes; i++) await mesh.restart(i)
+  await mesh.run(Promise.all(mesh.nodes.map((node) => node.ready({ peers: nodes - 1 }))))
   const unborn: SimulatedMember[] = []
   for (let i = 0; i < identities; i++) {
     const name = `member-${i}`

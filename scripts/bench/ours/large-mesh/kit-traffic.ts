@@ -1,5 +1,6 @@
 /** Counts the traffic of a large mesh in the test kit: while it is idle, and after one node has crashed. */
 import { createMesh, type Mesh } from '../../../../src/testing/index.ts'
+import { trafficCounter } from '../../../../test/kit/traffic-counter.ts'
 import { Stopwatch } from '../../harness/stopwatch.ts'
 import type { Solo } from '../../harness/types.ts'
 import { FIGURES } from './figures.ts'
@@ -12,8 +13,9 @@ const WINDOW_MS = 90_000
 /** The crash's figures are those beyond the idle traffic. Bytes are those of frames, without handshakes and packet headers. */
 export const kitTraffic: Solo = async ({ size }) => {
   const watch = new Stopwatch()
-  const mesh = await createMesh({ nodes: size, ready: false })
-  const count = counterOf(mesh)
+  // The default overlay ends up as this one, but nodes that start together would first build much of a full mesh.
+  const mesh = await createMesh({ nodes: Array(size).fill({ overlay: { type: 'hyparview' } }), ready: false })
+  const count = trafficCounter(mesh)
   try {
     await count(SETTLING_MS)
     expectPeers(mesh.nodes, size - 1)
@@ -31,20 +33,6 @@ export const kitTraffic: Solo = async ({ size }) => {
   } finally {
     // A graceful stop of every node would take as long as the measurement.
     for (const i of mesh.nodes.keys()) mesh.crash(i)
-  }
-}
-
-/** Returns a function that advances time and counts the traffic. It replaces the trace, which would not fit in memory. */
-export function counterOf(mesh: Mesh): (ms: number) => Promise<{ bytes: number; handshakes: number }> {
-  let total = { bytes: 0, handshakes: 0 }
-  mesh.trace.add = (_time, _from, _to, event, _protocol, bytes) => {
-    total.bytes += bytes?.length ?? 0
-    if (event === 'connect') total.handshakes++
-  }
-  return async (ms) => {
-    total = { bytes: 0, handshakes: 0 }
-    await mesh.advance(ms)
-    return { ...total }
   }
 }
 

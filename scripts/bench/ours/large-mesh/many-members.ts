@@ -1,13 +1,12 @@
 /** Measures what thousands of simulated members cost a whole node in the test kit. */
 import { CHANGES, createCrowd } from '../../../../test/kit/simulated-members.ts'
+import { trafficCounter } from '../../../../test/kit/traffic-counter.ts'
 import { held } from '../../harness/heap.ts'
 import { Stopwatch } from '../../harness/stopwatch.ts'
 import type { Solo } from '../../harness/types.ts'
 import { FIGURES } from './figures.ts'
-import { counterOf } from './kit-traffic.ts'
 
-/** A node with a free slot in its active view keeps dialling simulated members, which adds to its idle cost. */
-const NODES = 7
+const NODES = 4
 /** Virtual ms between two changes. Each is therefore handled on its own. */
 const CHANGE_INTERVAL_MS = 200
 /** Longer than the minute for which views keep dead members. */
@@ -19,9 +18,9 @@ const IDLE_MS = 300_000
  * network, and exclude encryption and the Ed25519 check of each record.
  */
 export const manyMembers: Solo = async ({ size, messages }, schedule) => {
-  const [mesh, standIn] = await createCrowd({ nodes: Array(NODES).fill({}), identities: size + messages })
+  const [mesh, standIn] = await createCrowd({ nodes: NODES, identities: size + messages })
   await using _ = mesh
-  const count = counterOf(mesh)
+  const count = trafficCounter(mesh)
   for (const node of mesh.nodes) await (await node.agent(node.name)).subscribe('news').ready
   const before = await held()
 
