@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import type { Node } from '../../src/index.ts'
+import { resolveConfig } from '../../src/node/config/config.ts'
 import type { Mesh } from '../../src/testing/index.ts'
 import { CHANGES, createCrowd, type StandIn, TOPIC } from '../kit/simulated-members.ts'
 import { trafficCounter } from '../kit/traffic-counter.ts'
 
 const NODES = 4
-/** With the whole nodes and the churn, this stays just below the default of `limits.members`. */
-const MEMBERS = Number(process.env['MEMBERS'] ?? 4_950)
+/** Leaves room in the views for the whole nodes and the churn. */
+const MEMBERS = resolveConfig({}).limits.members - 50
 const ROUNDS = 20
 /** Longer than the minute for which views keep dead members. */
 const SETTLING_MS = 90_000
@@ -47,7 +48,7 @@ describe('a few whole nodes beside thousands of simulated members', () => {
     const count = trafficCounter(mesh)
     const served = await Promise.all(mesh.nodes.map(serve))
     const assertAtMost = (what: string, figure: number, limit: number): void => {
-      if (process.env['MEMBERS']) console.log(what, figure)
+      if (process.env['SHOW']) console.log(what, figure)
       assert.ok(figure <= limit, `${figure.toFixed(0)} ${what}`)
     }
 
