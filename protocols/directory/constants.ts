@@ -26,3 +26,9 @@ export const PROVIDER_LIFETIME = 3_600_000
 
 /** Maximum remaining lifetime of an incoming host record, in ms. */
 export const MAX_HOST_RECORD_LIFETIME = 24 * 3_600_000
+
+/**
+ * Replication factor, as in BitTorrent (BEP 5). libp2p's default of 20 costs about 40 dials per agent registration. If
+ * half of the mesh fails, one record in 256 loses all 8 copies.
+ */
+export const REPLICAS = 8

@@ -13,8 +13,6 @@ import { Interner } from '../base/interner.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { Clock, Host, Timer } from '../base/ports.ts'
 import { stoppedError } from '../base/stopped-error.ts'
-import { MAX_LOCATIONS } from '../directory/types.ts'
-import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Links } from '../links/types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
@@ -33,7 +31,7 @@ import { digestOf, originalOf } from './summaries.ts'
 import type { AgentDescription, ContractEvent, DiscoveryQuery } from './types.ts'
 
 export interface DiscoveryComponents extends CatalogComponents {
-  host: Pick<Host, 'peer' | 'learn'>
+  host: Pick<Host, 'peer' | 'isConnected'>
   clock: Clock
   links: Links
   router: Pick<Router, 'group' | 'has'>
@@ -54,7 +52,8 @@ const CACHE_PERIOD_MS = 600_000
 /** How long to keep a failure, or an answer from outside the view, which no digest invalidates. */
 const UNVERIFIED_TTL_MS = 5_000
 const DIGESTS_PER_QUERY = 1_000
-const LOOKUP_TIMEOUT_MS = 5_000
+/** Each host outside the view costs a connection, so a query fails once this many hosts have matched. */
+const MAX_DISTANT_HOSTS = 20
 const MAX_UNANSWERED = 1_024
 /** How long a call without a timeout asks again for missing answers. A transfer that advances may take longer. */
 const RETRY_FOR_MS = 10_000
@@ -152,7 +151,7 @@ export class Discovery {
         const agents = await this.#collect(search)
         const absent = this.#absentHosts(search)
         for (const peer of missing.keys())
-          if (!absent.includes(peer) && !this.#announcesMatch(peer, query)) missing.delete(peer)
+          if (!absent.includes(peer) && !this.#mayHaveMatch(peer, query)) missing.delete(peer)
         if (missing.size === 0) return agents
         if (missing.values().some(isTooLarge)) break
       }
@@ -172,8 +171,10 @@ export class Discovery {
     )
   }
 
-  #announcesMatch(peer: string, query: Query): boolean {
-    const { membership, authority } = this.#components
+  /** A provider outside the view has announced a matching key. It counts as stopped only if its connection is gone. */
+  #mayHaveMatch(peer: string, query: Query): boolean {
+    const { membership, authority, host } = this.#components
+    if (this.crowded && !this.#isInView(peer)) return host.isConnected(peer)
     return Iterator.from(membership.member(peer)?.entries.values() ?? []).some((entry) => {
       const agent = announcedBy(entry)
       if (agent === undefined || !authority.mayHost(agent.name, peer)) return false
@@ -253,7 +254,9 @@ export class Discovery {
   /** The operations in the contracts that other nodes have for an agent, for a node that hosts it too. */
   async declaredElsewhere(name: string): Promise<DeclaredOperation[]> {
     const { host, authority } = this.#components
-    const outside = this.crowded ? (await this.#providers(name)).peers : []
+    const outside = this.crowded
+      ? await this.#providers(name, { names: [name], hosting: true }, true).catch(() => [])
+      : []
     const peers = new Set([...this.instancesWithContract(name).map(({ peer }) => peer), ...outside])
     const hosts = [...peers].filter((peer) => peer !== host.peer && authority.mayHost(name, peer)).sort()
     const query = { names: [name], hosting: true }
@@ -296,10 +299,13 @@ export class Discovery {
   async #collect(search: Search): Promise<AgentDescription[]> {
     const { query, details, acceptsLastKnown, missing } = search
     const { host, membership } = this.#components
-    const outside = membership.crowded
-      ? await Promise.all(lookupKeys(query).map((key) => this.#allProviders(key, search)))
-      : []
-    const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
+    // The lookup's connections may evict these from the view.
+    const inView = this.#hostsInView(query)
+    // A gateway lists no instances, so some hosts of a named agent are enough for it.
+    const lookUp = (key: string): Promise<string[]> =>
+      this.#providers(key, query, acceptsLastKnown && query.names?.includes(key) === true)
+    const outside = membership.crowded ? await Promise.all(lookupKeys(query).map(lookUp)) : []
+    const peers = [...new Set([...inView, ...this.#hostsInView(query), ...outside.flat()])].sort()
     const answers = await this.#answersOf(peers, async (peer) => {
       missing.set(peer, undefined)
       const answer = this.#answerOf(peer, query, acceptsLastKnown ? 'without-last' : 'always')
@@ -390,33 +396,38 @@ export class Discovery {
     return typeof value === 'string' ? value : undefined
   }
 
-  /** The providers of a directory key that are outside the view. `found` also counts those in the view. */
-  async #providers(key: string): Promise<{ peers: string[]; found: number; isCutShort: boolean }> {
-    const { host, membership } = this.#components
-    const peers: string[] = []
-    let found = 0
-    const isCutShort = await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
-      found++
-      if (membership.member(peer) !== undefined) return
-      host.learn(peer, addresses)
-      peers.push(peer)
-    })
-    return { peers, found, isCutShort }
+  #isInView(peer: string): boolean {
+    const state = this.#components.membership.member(peer)?.state
+    return state === 'alive' || state === 'suspect'
   }
 
   /**
-   * A gateway lists no instances, so some hosts of a named agent are enough for it. Any other lookup must be complete.
-   * Throws `ERR_TIMEOUT` or `ERR_LIMIT`.
+   * The running providers of a directory key. A record outlives its agent, so only those that answer with a match count
+   * towards the limit. Throws `ERR_TIMEOUT` or `ERR_LIMIT`, unless `acceptsSome` is set and one has matched.
    */
-  async #allProviders(key: string, { query, acceptsLastKnown }: Search): Promise<string[]> {
-    const { peers, found, isCutShort } = await this.#providers(key)
-    if (found > 0 && acceptsLastKnown && query.names?.includes(key)) return peers
-    if (isCutShort) {
-      const message = `\`discover()\` got no complete answer within ${LOOKUP_TIMEOUT_MS} ms when it looked up the hosts outside this node's view. Retry later.`
-      throw new MeshError('ERR_TIMEOUT', message)
+  async #providers(key: string, query: Query, acceptsSome: boolean): Promise<string[]> {
+    const { directory } = this.#components
+    const peers: string[] = []
+    const answers: Promise<unknown>[] = []
+    const full = new AbortController()
+    let matches = 0
+    let failure: unknown
+    try {
+      for await (const peer of directory.find(key, { signal: full.signal })) {
+        peers.push(peer)
+        const { agents } = this.#answerOf(peer, query)
+        answers.push(agents.then((found) => found?.length && ++matches >= MAX_DISTANT_HOSTS && full.abort()))
+      }
+    } catch (error) {
+      failure = error
     }
-    if (found < MAX_LOCATIONS) return peers
-    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and a lookup finds at most ${MAX_LOCATIONS} hosts. That includes hosts that have stopped. Calls to the agents still work. To list them, raise limits.members.`
+    if (failure !== undefined || peers.length >= MAX_DISTANT_HOSTS) await Promise.all(answers)
+    if ((failure === undefined && !full.signal.aborted) || (acceptsSome && matches > 0)) return peers
+    if (!full.signal.aborted) {
+      const message = `\`discover()\` got no complete answer when it looked up the hosts outside this node's view. Retry later.`
+      throw new MeshError('ERR_TIMEOUT', message, { cause: failure })
+    }
+    const message = `\`discover()\` cannot list all matching agents, because the mesh is larger than limits.members and at least ${MAX_DISTANT_HOSTS} nodes match. Calls to the agents still work. To list them, use a narrower query or raise limits.members.`
     throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.members' } })
   }
 

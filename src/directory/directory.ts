@@ -2,7 +2,7 @@ import { HOST_PREFIX } from '../../protocols/directory/constants.ts'
 import { newestHostRecord, readHostRecord } from '../../protocols/directory/host-record.ts'
 import { DirectoryAnnouncer } from './announcer.ts'
 import { ProviderLookup } from './provider-lookup.ts'
-import type { Directory, DirectoryInit, Location } from './types.ts'
+import type { Directory, DirectoryInit } from './types.ts'
 
 /**
  * Creates the DHT-based agent directory. The validators are registered immediately, so the node never serves forged,
@@ -12,7 +12,7 @@ import type { Directory, DirectoryInit, Location } from './types.ts'
  * const directory = createDirectory({ host, routing, clock, membership })
  * directory.start()
  * directory.provide('worker')
- * for await (const { peer, addresses } of directory.find('planner', { signal })) { host.learn(peer, addresses) }
+ * for await (const peer of directory.find('planner', { signal })) console.log(peer)
  */
 export function createDirectory(init: DirectoryInit): Directory {
   const { host, routing, clock } = init
@@ -34,8 +34,8 @@ export function createDirectory(init: DirectoryInit): Directory {
     provide: (name) => announcer.provide(name),
     provided: (name) => announcer.provided(name),
     withdraw: (name) => announcer.withdraw(name),
-    find: (name, wait = {}): AsyncIterable<Location> => finder.find(name, wait),
+    find: (name, wait = {}) => finder.find(name, wait),
     locate: (peer, wait = {}) => finder.locate(peer, wait),
-    forget: (name, peer) => finder.forget(name, peer)
+    forget: (name) => finder.forget(name)
   }
 }

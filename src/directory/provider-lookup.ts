@@ -3,104 +3,100 @@
 import { readHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Clock, Host, WaitOptions } from '../base/ports.ts'
+import { aborted, handled } from '../base/deadline.ts'
+import { Limiter } from '../base/limiter.ts'
+import type { WaitOptions } from '../base/ports.ts'
 import { ExpiringCache } from './cache.ts'
-import { type DirectoryInit, type Location, MAX_LOCATIONS, type ProviderTable } from './types.ts'
+import type { DirectoryInit, FindOptions, Location } from './types.ts'
 
-/** Concurrent host-record fetches per lookup, so that one slow record does not delay the others. */
-const MAX_CONCURRENT_FETCHES = 4
+/** Providers that one lookup dials at a time. After a deployment, most of them have stopped. */
+const MAX_CONCURRENT_DIALS = 16
 const CACHE_ENTRIES = 4_096
 /** How long found hosts are cached, and how long an empty result is. The latter limits lookups for a wrong name. */
 const POSITIVE_TTL_MS = 30_000
 const NEGATIVE_TTL_MS = 2_000
 
+/** A provider record outlives its host by up to an hour, so a provider counts only once it is connected. */
 export class ProviderLookup {
-  readonly #host: Host
-  readonly #routing: ProviderTable
-  readonly #clock: Clock
-  readonly #names = new ExpiringCache<readonly Location[]>(CACHE_ENTRIES)
-  readonly #hosts = new ExpiringCache<Location>(CACHE_ENTRIES)
+  readonly #c: DirectoryInit
+  readonly #names = new ExpiringCache<readonly string[]>(CACHE_ENTRIES)
 
-  constructor({ host, routing, clock }: DirectoryInit) {
-    this.#host = host
-    this.#routing = routing
-    this.#clock = clock
+  constructor(components: DirectoryInit) {
+    this.#c = components
   }
 
-  async *find(name: string, options: WaitOptions): AsyncIterable<Location> {
-    const known = this.#names.get(name, this.#clock.monotonic())
-    if (known !== undefined) {
-      yield* known
-      return
+  async *find(name: string, { signal, unreachable }: FindOptions): AsyncIterable<string> {
+    const { clock } = this.#c
+    const known = this.#names.get(name, clock.monotonic())
+    if (known !== undefined) return yield* known
+    const found: string[] = []
+    const ending = new AbortController()
+    let changed = Promise.withResolvers<void>()
+    const visit = (peer: string, isReached: boolean): void => {
+      if (isReached) found.push(peer)
+      else unreachable?.(peer)
+      changed.resolve()
     }
-    const found: Location[] = []
-    for await (const location of this.#search(name, options)) {
-      found.push(location)
-      yield location
-      if (found.length === MAX_LOCATIONS) break
+    const search = this.#search(name, AbortSignal.any([ending.signal, signal ?? []].flat()), visit)
+    const ended = (): void => {
+      ending.abort()
+      changed.resolve()
     }
-    // Cache only searches that ran to the end. A partial result might contain just one dead host.
-    this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? POSITIVE_TTL_MS : NEGATIVE_TTL_MS))
-  }
-
-  forget(name: string, peer: string): void {
-    this.#names.delete(name)
-    this.#hosts.delete(peer)
-  }
-
-  /** Yields each location as soon as its host record arrives. */
-  async *#search(name: string, options: WaitOptions): AsyncIterable<Location> {
-    const providers = this.#routing.findProviders(agentKey(name), options)[Symbol.asyncIterator]()
-    const fetches = new Set<Promise<() => Location | undefined>>()
-    const advance = () =>
-      providers.next().then(
-        ({ done, value }) =>
-          () =>
-            void take(done === true, value)
-      )
-    let next: Promise<() => undefined> | undefined = advance()
-    const take = (done: boolean, peer: string): void => {
-      next = done ? undefined : advance()
-      if (done || peer === this.#host.peer) return
-      const fetch = this.locate(peer, options).then((location) => () => {
-        fetches.delete(fetch)
-        return location
-      })
-      fetches.add(fetch)
-    }
+    search.then(ended, ended)
     try {
-      while (next !== undefined || fetches.size > 0) {
-        const mayAdvance = next !== undefined && fetches.size < MAX_CONCURRENT_FETCHES
-        const settled = await Promise.race(mayAdvance ? [...fetches, next!] : fetches)
-        const location = settled()
-        if (location !== undefined) yield location
+      for (let next = 0; next < found.length || !ending.signal.aborted; ) {
+        if (next < found.length) yield found[next++]!
+        else await (changed = Promise.withResolvers()).promise
       }
     } finally {
-      // The search ends at its next step, and its errors no longer matter.
-      next?.catch(() => {})
-      providers.return?.().catch(() => {})
+      ending.abort()
+    }
+    await search
+    this.#names.set(name, found, clock.monotonic() + (found.length > 0 ? POSITIVE_TTL_MS : NEGATIVE_TTL_MS))
+  }
+
+  forget(name: string): void {
+    this.#names.delete(name)
+  }
+
+  async #search(name: string, signal: AbortSignal, visit: (peer: string, isReached: boolean) => void): Promise<void> {
+    const { host, routing } = this.#c
+    const limiter = new Limiter(MAX_CONCURRENT_DIALS)
+    const visits: Promise<void>[] = []
+    try {
+      for await (const peer of routing.findProviders(agentKey(name), { signal })) {
+        if (peer !== host.peer)
+          visits.push(handled(limiter.run(async () => visit(peer, await this.#reach(peer, signal)))))
+      }
+    } finally {
+      await Promise.all(visits)
     }
   }
 
-  /** Returns undefined if the peer has no valid record, so that the lookup continues with other providers. */
+  /** The addresses in a provider record are only a hint, so the signed ones are tried if those fail. */
+  async #reach(peer: string, signal: AbortSignal): Promise<boolean> {
+    const { host } = this.#c
+    const dial = async (): Promise<boolean> => {
+      if (!signal.aborted) await host.dial(peer, { signal, detour: true }).catch(() => {})
+      if (signal.aborted) throw aborted(signal)
+      return host.isConnected(peer)
+    }
+    if (!(await dial())) {
+      const location = await this.locate(peer, { signal })
+      if (location !== undefined) host.learn(peer, location.addresses)
+      if (location === undefined || !(await dial())) return false
+    }
+    return (await host.admits?.(peer)) ?? true
+  }
+
   async locate(peer: string, options: WaitOptions): Promise<Location | undefined> {
-    const known = this.#hosts.get(peer, this.#clock.monotonic())
-    if (known !== undefined) return known
+    const { host, routing, clock } = this.#c
     try {
       const key = hostKey(peer)
-      const blob = await this.#routing.get(key, options)
+      const blob = await routing.get(key, options)
       if (blob === undefined) return undefined
-      const now = this.#clock.now()
-      const record = await readHostRecord(key, blob, now, (...signed) => this.#host.verify(...signed))
-      if (this.#host.admits !== undefined) {
-        // The peer may have to be dialled for its certificate.
-        this.#host.learn(peer, record.addresses)
-        if (!(await this.#host.admits(peer))) return undefined
-      }
-      const location = { peer, addresses: record.addresses }
-      const cacheTtl = Math.min(POSITIVE_TTL_MS, record.expires - now)
-      this.#hosts.set(peer, location, this.#clock.monotonic() + cacheTtl)
-      return location
+      const { addresses } = await readHostRecord(key, blob, clock.now(), (...signed) => host.verify(...signed))
+      return { peer, addresses }
     } catch (error) {
       if (error instanceof MeshError) return undefined
       throw error

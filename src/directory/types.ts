@@ -10,6 +10,11 @@ export interface Location {
   addresses: readonly string[]
 }
 
+export interface FindOptions extends WaitOptions {
+  /** Called for each provider that does not accept a connection, unless the result is cached. */
+  unreachable?: (peer: string) => void
+}
+
 /** Resolves agent names to hosts that are missing from the membership view. */
 export interface Directory {
   /** Starts or resumes announcing the provided names. Lookups work without it. */
@@ -27,14 +32,14 @@ export interface Directory {
   /** Stops announcing a name. Records on other nodes remain until they expire. */
   withdraw(name: string): void
   /**
-   * Yields the other hosts of an agent as they are found. Throws `ERR_ABORTED`, or the DHT's error if no host was
-   * found.
+   * Yields the other hosts of a name as they accept a connection. Each step has its own timeout, so a lookup that
+   * advances is never cut short. Throws `ERR_ABORTED`, or the DHT's error after the hosts found so far.
    */
-  find(name: string, options?: WaitOptions): AsyncIterable<Location>
+  find(name: string, options?: FindOptions): AsyncIterable<string>
   /** Returns the addresses of a host that has announced a name, or undefined if it has no valid record. */
   locate(peer: string, options?: WaitOptions): Promise<Location | undefined>
-  /** Invalidates the cached name and host, after the host proved unreachable or lacked the agent. */
-  forget(name: string, peer: string): void
+  /** Makes the next `find` ask the DHT. */
+  forget(name: string): void
 }
 
 /** The DHT, with an optional way to drop local provider records. */
@@ -50,6 +55,3 @@ export interface DirectoryInit {
   /** Overrides the pace of announcements. */
   schedule?: Partial<ScheduleOptions>
 }
-
-/** Maximum hosts per name. Equals Kademlia's k, the limit of one response. */
-export const MAX_LOCATIONS = 20

@@ -11,8 +11,10 @@ import { systemClock } from '../system/clock.ts'
 import { aborted, textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
 
-/** Answers that restart a query's timeout. An honest query needs fewer, but a peer can keep naming further peers. */
-const MAX_ANSWERS = 64
+/** Requests that restart a query's timeout. An honest query needs fewer, but a peer can keep naming further peers. */
+const MAX_REQUESTS = 128
+/** A query starts with 8 peers of the routing table. If all of them have gone, it starts again with the next ones. */
+const MAX_STARTS = 8
 
 export class KademliaRouting implements ContentRouting {
   readonly #dht: KadDHT
@@ -46,7 +48,8 @@ export class KademliaRouting implements ContentRouting {
     const seen = new Set<string>()
     let isAnswered = false
     for await (const event of this.#query(what, options, (signal) => this.#dht.findProviders(cid, { signal }))) {
-      isAnswered ||= event.name === 'PEER_RESPONSE'
+      // The local records arrive as a response without a path.
+      isAnswered ||= event.name === 'PEER_RESPONSE' && event.path.index >= 0
       if (event.name !== 'PROVIDER') continue
       for (const { id } of event.providers) {
         const peer = id.toString()
@@ -98,7 +101,7 @@ export class KademliaRouting implements ContentRouting {
     this.#dht.selectors[bare(prefix)] = (key, values) => choose(textOfKey(key), values)
   }
 
-  /** Runs a query until no peer has answered for the query timeout. Each step may need a dial over a slow link. */
+  /** Runs a query until it has had no request in flight for the query timeout. Each request has its own timeout. */
   async *#query(
     what: string,
     options: WaitOptions,
@@ -106,23 +109,31 @@ export class KademliaRouting implements ContentRouting {
   ): AsyncIterable<QueryEvent> {
     const stalled = new AbortController()
     const signal = options.signal === undefined ? stalled.signal : AbortSignal.any([stalled.signal, options.signal])
-    let answers = 0
-    let answeredAt = Number.NEGATIVE_INFINITY
-    const timer = afterStall(
-      systemClock,
-      this.#limits.queryTimeout,
-      () => answeredAt,
-      () => stalled.abort()
-    )
+    let [answers, failures, inFlight] = [0, 0, 0]
+    let endedAt = Number.NEGATIVE_INFINITY
+    const isBounded = (): boolean => answers + failures <= MAX_REQUESTS
+    const movedAt = (): number => (inFlight > 0 && isBounded() ? systemClock.monotonic() : endedAt)
+    const timer = afterStall(systemClock, this.#limits.queryTimeout, movedAt, () => stalled.abort())
     try {
-      for await (const event of run(signal)) {
-        if (event.name === 'PEER_RESPONSE' && ++answers <= MAX_ANSWERS) answeredAt = systemClock.monotonic()
-        yield event
+      for (let starts = 0; starts < MAX_STARTS && answers === 0; starts++) {
+        for await (const event of run(signal)) {
+          if (event.name === 'DIAL_PEER') inFlight++
+          else if (event.name === 'QUERY_ERROR' || (event.name === 'PEER_RESPONSE' && event.path.index >= 0)) {
+            inFlight = Math.max(0, inFlight - 1)
+            if (event.name === 'QUERY_ERROR') failures++
+            else answers++
+            if (isBounded()) endedAt = systemClock.monotonic()
+          }
+          yield event
+        }
+        if (failures === 0) break
       }
-      // A query that is left early keeps its timer, which ends the requests still in flight.
       timer.cancel()
     } catch (cause) {
       throw this.#failure(what, options, signal, cause)
+    } finally {
+      // A query that is left early keeps its timer, which ends the requests still in flight.
+      inFlight = 0
     }
   }
 

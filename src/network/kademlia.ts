@@ -1,16 +1,19 @@
 /** Configures libp2p's Kademlia DHT for a private mesh. */
 
 import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
-import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
+import { KAD_PROTOCOL, PROVIDER_LIFETIME, REPLICAS } from '../../protocols/directory/constants.ts'
+import { MAX_TIMER_MS } from '../base/ports.ts'
 import { type DhtRefused, limitDhtRequests } from './patches/dht-limiter.ts'
-import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeepAlive } from './patches/dht-tuning.ts'
+import { MAX_REQUEST_MS, superviseRequests } from './patches/dht-requests.ts'
+import {
+  ActiveQueries,
+  limitDials,
+  limitPings,
+  withAllProviders,
+  withoutKeepAlive,
+  withoutMaintenance
+} from './patches/dht-tuning.ts'
 import { cachePeerInfo } from './patches/peer-info-cache.ts'
-
-/**
- * Replication factor, as in BitTorrent (BEP 5). libp2p's default of 20 costs about 40 dials per agent registration. If
- * half of the mesh fails, one record in 256 loses all 8 copies.
- */
-const CLOSEST = 8
 
 /**
  * Queries on a private network hang without `clientMode: false` and a mapper that keeps private addresses. The first
@@ -20,9 +23,11 @@ export function kademlia(refused: DhtRefused) {
   const create = kadDHT({
     protocol: KAD_PROTOCOL,
     clientMode: false,
-    kBucketSize: CLOSEST,
+    kBucketSize: REPLICAS,
     peerInfoMapper: passthroughMapper,
     initialQuerySelfInterval: 100,
+    querySelfInterval: MAX_TIMER_MS,
+    networkDialTimeout: { minTimeout: MAX_REQUEST_MS, maxTimeout: MAX_REQUEST_MS },
     alpha: 3,
     disjointPaths: 2,
     // The directory republishes records itself. libp2p's cycle only removes expired ones.
@@ -38,7 +43,7 @@ export function kademlia(refused: DhtRefused) {
         peerStore: cachePeerInfo(withoutKeepAlive(components))
       })
     )
-    return questions.countedOf(withoutClosestPeers(table))
+    return questions.countedOf(withAllProviders(withoutMaintenance(superviseRequests(table, components))))
   }
 }
 

@@ -1,11 +1,11 @@
 /** The slow path of routing: waits for capacity or looks up a name when the router has no available instance. */
 
 import { type MeshError, wasThrown } from '../../protocols/errors.ts'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import { type ProgressBounds, type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
 import type { Directory } from '../directory/types.ts'
-import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Reconnections } from '../links/resumption/reconnections.ts'
 import type { Membership } from '../membership/types.ts'
 import type { AbsentHosts } from './absent-hosts.ts'
@@ -30,7 +30,7 @@ export interface ResolverComponents {
   claims: Pick<Claims, 'mayHost'>
   /** Counts the nodes that announce the name but are not authorized to host it. */
   unauthorizedHosts: (name: string) => number
-  /** In ms. */
+  /** How long a name may take to appear in the view, in ms. */
   resolveTimeout: number
   /** Called when a call has to wait for the concurrency limit. */
   throttled: () => void
@@ -43,6 +43,8 @@ const NEGATIVE_TTL_MS = 2_000
 const MAX_REFUSED = 4_096
 /** Nodes taken from one lookup, in case one is gone. */
 const MAX_RESULTS = 3
+/** Nodes taken from a search for further instances. */
+const MAX_WIDENED = 20
 /** How often the directory is asked for further instances of one name. */
 const WIDEN_INTERVAL_MS = 2_000
 
@@ -60,6 +62,7 @@ export class Resolver {
   readonly #temporaryRoutes = new Set<{ name: string; peer: string }>()
   /** The latest search for further instances of each name. */
   readonly #widenings = new ExpiringCache<Promise<void>>(MAX_REFUSED)
+  readonly #queries = new BoundedMap<string, { running: number; endedAt: number }>(MAX_REFUSED)
   readonly #refused = new ExpiringCache<true>(MAX_REFUSED)
 
   constructor(components: ResolverComponents) {
@@ -144,6 +147,12 @@ export class Resolver {
     })
   }
 
+  /** When the directory was last being asked for the name, in monotonic ms. A lookup advances, or fails by itself. */
+  lookedUpAt(name: string): number {
+    const queries = this.#queries.get(name)
+    return queries?.running ? this.#components.clock.monotonic() : (queries?.endedAt ?? Number.NEGATIVE_INFINITY)
+  }
+
   /** Whether a name without a known instance certainly has none. */
   get complete(): boolean {
     const { isJoined, partial } = this.#components.membership
@@ -157,11 +166,14 @@ export class Resolver {
   widen(name: string): Promise<void> | undefined {
     const { membership, clock } = this.#components
     if (!membership.crowded) return undefined
-    const now = clock.monotonic()
-    let search = this.#widenings.get(name, now)
+    let search = this.#widenings.get(name, clock.monotonic())
     if (search === undefined) {
-      search = this.#queryDirectory(name, undefined, () => false)
-      this.#widenings.set(name, search, now + WIDEN_INTERVAL_MS)
+      let count = 0
+      search = this.#queryDirectory(name, undefined, () => ++count >= MAX_WIDENED).then(() => {
+        // The directory does not cache a search that ends early.
+        this.#widenings.set(name, search!, clock.monotonic() + (count < MAX_WIDENED ? WIDEN_INTERVAL_MS : ROUTE_TTL_MS))
+      })
+      this.#widenings.set(name, search, Number.POSITIVE_INFINITY)
     }
     return search
   }
@@ -264,7 +276,7 @@ export class Resolver {
     const { agent, locality } = target
     router.remove(agent, locality.peer, ANY_INSTANCE)
     this.#refused.set(`${locality.peer}/${agent}`, true, clock.monotonic() + NEGATIVE_TTL_MS)
-    directory.forget(agent, locality.peer)
+    directory.forget(agent)
   }
 
   /** Waits for the name to appear in the membership view. */
@@ -300,13 +312,21 @@ export class Resolver {
     constraints: RouteConstraints | undefined,
     onResult: () => boolean
   ): Promise<void> {
-    const { host, router, clock, resolveTimeout } = this.#components
-    await visitHosts(this.#components, name, resolveTimeout, ({ peer, addresses }) => {
-      if (peer === host.peer || (constraints?.peer ?? peer) !== peer || !this.#mayUse(name, peer)) return false
-      host.learn(peer, addresses)
-      if (!router.group(name)?.targets.has(peer)) this.#addTemporaryRoute(name, peer, true)
-      return router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()
-    })
+    const { directory, router, clock } = this.#components
+    const queries = this.#queries.get(name) ?? { running: 0, endedAt: 0 }
+    this.#queries.touch(name, queries)
+    queries.running++
+    try {
+      for await (const peer of directory.find(name)) {
+        if ((constraints?.peer ?? peer) !== peer || !this.#mayUse(name, peer)) continue
+        if (!router.group(name)?.targets.has(peer)) this.#addTemporaryRoute(name, peer, true)
+        if (router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()) break
+      }
+    } catch {
+      // A lookup that fails still contributes the hosts found so far.
+    }
+    queries.running--
+    queries.endedAt = clock.monotonic()
   }
 
   #mayUse(name: string, peer: string): boolean {

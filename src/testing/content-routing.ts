@@ -1,13 +1,11 @@
 /** A simulated DHT, standing in for Kademlia. */
 
+import { PROVIDER_LIFETIME, REPLICAS } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { fnv1a } from '../base/core/hash.ts'
 import { abortable } from '../base/deadline.ts'
 import type { ContentRouting, WaitOptions } from '../base/ports.ts'
 import type { HostEnvironment, SimulatedHost } from './host.ts'
-
-/** How many hosts keep a record: Kademlia's k (Maymounkov and Mazières, 2002). */
-const REPLICATION = 20
 
 /** The latest incarnation of each host's DHT node, by PeerId. */
 export type Tables = Map<string, SimulatedRouting>
@@ -23,7 +21,8 @@ export class SimulatedRouting implements ContentRouting {
   readonly #environment: HostEnvironment
   readonly #registry: Tables
   readonly #values = new Map<string, Uint8Array>()
-  readonly #providers = new Map<string, Set<string>>()
+  /** When each provider record was stored, by key and peer. */
+  readonly #providers = new Map<string, Map<string, number>>()
   readonly #checks = new Map<string, Check>()
   readonly #choices = new Map<string, Choose>()
 
@@ -43,21 +42,24 @@ export class SimulatedRouting implements ContentRouting {
 
   async provide(key: string, options: WaitOptions = {}): Promise<void> {
     for (const table of [this, ...(await this.#lookUp(key, 'provide', options))]) {
-      const providers = table.#providers.get(key) ?? new Set()
-      table.#providers.set(key, providers.add(this.#host.peer))
+      const providers = table.#providers.get(key) ?? new Map<string, number>()
+      table.#providers.set(key, providers.set(this.#host.peer, this.#environment.medium.time.now))
     }
   }
 
   async *findProviders(key: string, options: WaitOptions = {}): AsyncIterable<string> {
-    const found = new Set(this.#providers.get(key))
-    yield* found
-    for (const table of await this.#lookUp(key, 'find-providers', options)) {
-      for (const peer of table.#providers.get(key) ?? []) {
-        if (found.has(peer)) continue
-        found.add(peer)
-        this.#host.learn(peer, this.#environment.hosts.get(peer)?.addresses() ?? [])
-        yield peer
-      }
+    const found = new Set<string>()
+    yield* this.#newProviders(this, key, found)
+    for (const table of await this.#lookUp(key, 'find-providers', options)) yield* this.#newProviders(table, key, found)
+  }
+
+  *#newProviders(table: SimulatedRouting, key: string, found: Set<string>): Iterable<string> {
+    const { hosts, medium } = this.#environment
+    for (const [peer, storedAt] of table.#providers.get(key) ?? []) {
+      if (found.has(peer) || medium.time.now - storedAt >= PROVIDER_LIFETIME) continue
+      found.add(peer)
+      this.#host.learn(peer, hosts.get(peer)?.addresses() ?? [])
+      yield peer
     }
   }
 
@@ -106,7 +108,7 @@ export class SimulatedRouting implements ContentRouting {
     const nearest = this.#reachable()
       .map((table) => ({ table, distance: distance(key, table.#host.peer) }))
       .sort((a, b) => a.distance - b.distance)
-      .slice(0, REPLICATION)
+      .slice(0, REPLICAS)
     if (nearest.length === 0) throw new MeshError('ERR_PEER_UNREACHABLE', 'No DHT peer is reachable.')
     for (const { table } of nearest) medium.trace.add(medium.time.now, this.#host.label, table.#host.label, event, key)
     return nearest.map(({ table }) => table)

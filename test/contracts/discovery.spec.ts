@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { z } from 'zod'
+import { MeshError } from '../../protocols/errors.ts'
 import { lastKnown } from '../../src/contracts/last-known.ts'
 import { ProviderLookup } from '../../src/directory/provider-lookup.ts'
 import { type AgentDescription, createNode, defineAgent } from '../../src/index.ts'
@@ -83,9 +83,9 @@ describe('discovery', () => {
     const limits = { members: 2, fullMesh: 2 }
     await using mesh = await createMesh({ nodes: Array.from({ length: 6 }, () => ({ limits })) })
     const { find } = ProviderLookup.prototype
-    ProviderLookup.prototype.find = async function* (_name, { signal }) {
-      await once(signal!, 'abort')
+    ProviderLookup.prototype.find = async function* () {
       yield* []
+      throw new MeshError('ERR_TIMEOUT', 'No peer answered.')
     }
     try {
       for (const query of [{ tag: 'demo' }, { name: 'greeter' }])

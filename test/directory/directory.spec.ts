@@ -12,6 +12,8 @@ describe('the directory', () => {
   let directory: Directory
   let peers: string[]
   let view: FakeView
+  let stopped: Set<string>
+  let moved: Set<string>
 
   before(async () => {
     peers = (await Promise.all(Array.from({ length: 3 }, () => loadIdentity()))).map(({ peer }) => peer)
@@ -20,15 +22,17 @@ describe('the directory', () => {
   beforeEach(async () => {
     clock = new ManualClock()
     table = new TableInMemory()
+    stopped = new Set()
+    moved = new Set()
     view = new FakeView('self')
-    directory = createDirectory({ host: hostOf('self'), routing: table, clock, membership: view })
+    directory = createDirectory({ host: hostOf('self', stopped, moved), routing: table, clock, membership: view })
     for (const peer of peers) table.values.set(`/phoenix-host/${peer}`, await blobOf(peer, clock.now() + 10 * MINUTE))
   })
   afterEach(() => directory.stop())
 
   const find = async (name: string) => {
     const found: string[] = []
-    for await (const { peer } of directory.find(name)) found.push(peer)
+    for await (const peer of directory.find(name)) found.push(peer)
     return found
   }
 
@@ -147,11 +151,19 @@ describe('the directory', () => {
   describe('finding', () => {
     beforeEach(() => table.providers.set('/phoenix-agent/worker', [...peers, 'self']))
 
-    it('returns other hosts that have a valid record', async () => {
+    it('returns other hosts, with the help of their records if necessary', async () => {
+      moved.add(peers[0]!)
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
     })
 
-    it('leaves out hosts whose record is missing, expired, forged or garbage', async () => {
+    it('finds the running hosts among any number of stopped ones', async () => {
+      for (let i = 0; i < 100; i++) stopped.add(`old-${i}`)
+      table.providers.set('/phoenix-agent/worker', [...stopped, ...peers])
+      assert.deepEqual((await find('worker')).sort(), [...peers].sort())
+    })
+
+    it('takes no addresses from a record that is missing, expired, forged or garbage', async () => {
+      for (const peer of peers) moved.add(peer)
       const [missing, expired, forged] = peers as [string, string, string]
       table.values.delete(`/phoenix-host/${missing}`)
       table.values.set(`/phoenix-host/${expired}`, await blobOf(expired, clock.now()))
@@ -177,9 +189,9 @@ describe('the directory', () => {
 
     it('repeats the lookup after forget()', async () => {
       await find('worker')
-      directory.forget('worker', peers[0]!)
+      directory.forget('worker')
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
-      assert.deepEqual([table.count('find'), table.count('get')], [2, peers.length + 1])
+      assert.equal(table.count('find'), 2)
     })
 
     it('does not cache a failed search as empty', async () => {
@@ -194,7 +206,7 @@ describe('the directory', () => {
       table.failure = unreachable
       const found: string[] = []
       const search = async (): Promise<void> => {
-        for await (const { peer } of directory.find('worker')) found.push(peer)
+        for await (const peer of directory.find('worker')) found.push(peer)
       }
       await assert.rejects(search(), unreachable)
       assert.deepEqual(found.sort(), [...peers].sort())
@@ -211,9 +223,8 @@ describe('the directory', () => {
           ended = true
         }
       }
-      for await (const { peer, addresses } of directory.find('worker')) {
+      for await (const peer of directory.find('worker')) {
         assert.equal(peer, peers[0])
-        assert.deepEqual(addresses, [`/memory/${peer}`])
         break
       }
       await clock.advance(0)

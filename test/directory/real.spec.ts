@@ -41,8 +41,8 @@ describe('the directory on a real DHT', () => {
   }
 
   const collect = async (directory: Directory, name: string) => {
-    const found = new Map<string, readonly string[]>()
-    for await (const { peer, addresses } of directory.find(name)) found.set(peer, addresses)
+    const found = new Map<string, readonly string[] | undefined>()
+    for await (const peer of directory.find(name)) found.set(peer, (await directory.locate(peer))?.addresses)
     return found
   }
 
@@ -70,6 +70,27 @@ describe('the directory on a real DHT', () => {
       assert.deepEqual([...found.keys()].sort(), [nodes[3]!.host.peer, nodes[7]!.host.peer].sort())
     }
     for (const directory of directories) directory.stop()
+  })
+
+  it('finds every running host after deployments have replaced the nodes [slow]', async () => {
+    const [caller, ...first] = await loopback.startMany(11)
+    const atCaller = await directoryOf(caller!)
+    let hosts = first
+    for (let deployment = 0; ; deployment++) {
+      const directories = await Promise.all(hosts.map((node) => directoryOf(node)))
+      for (const directory of directories) directory.provide('worker')
+      for (const directory of directories) await directory.provided('worker')
+      await until(async () => {
+        atCaller.forget('worker')
+        return (await Array.fromAsync(atCaller.find('worker'))).length === hosts.length
+      })
+      for (const directory of directories) directory.stop()
+      if (deployment === 2) break
+      await Promise.all(hosts.map(({ host }) => host.stop()))
+      hosts = await Promise.all(hosts.map(() => loopback.start()))
+      for (const { host } of hosts) await host.dial(caller!.host.addresses()[0]!)
+    }
+    atCaller.stop()
   })
 
   it('rejects records with a wrong key, signer, expiry, size or encoding', async () => {

@@ -104,10 +104,13 @@ export class FakeView {
   }
 }
 
-/** A fake host that signs with its name, which is enough to detect forgery here. */
-export const hostOf = (peer: string): Host =>
+/** A fake host that signs with its name, which is enough to detect forgery here. It reaches a `moved` peer once it has learned its addresses. */
+export const hostOf = (peer: string, stopped = new Set<string>(), moved = new Set<string>()): Host =>
   ({
     peer,
+    dial: async (target) => String(target),
+    isConnected: (other) => !stopped.has(other) && !moved.has(other),
+    learn: (other) => void moved.delete(other),
     sign: async () => new TextEncoder().encode(peer),
     verify: async (claimed: string, _bytes: Uint8Array, signature: Uint8Array) =>
       new TextDecoder().decode(signature) === claimed

@@ -42,7 +42,7 @@ describe('libp2p services on a slow path', () => {
       const dht = {
         async *put(_key: unknown, _value: unknown, { signal }: { signal: AbortSignal }) {
           for (const ms of pauses)
-            yield await sleep(ms, { name: 'PEER_RESPONSE', messageName: 'PUT_VALUE' }, { signal })
+            yield await sleep(ms, { name: 'PEER_RESPONSE', messageName: 'PUT_VALUE', path: { index: 0 } }, { signal })
         }
       }
       return new KademliaRouting(dht as never, { ...defaultHostLimits, queryTimeout: 200 }).put('k', Uint8Array.of(1))

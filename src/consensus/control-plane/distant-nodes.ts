@@ -2,7 +2,7 @@
 
 import { decodeAnnouncement, INQUIRY, InquiryKind } from '../../../protocols/consensus/inquiry.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Clock, Host, Timer } from '../../base/ports.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -11,7 +11,6 @@ import type { Announcements } from './announcements.ts'
 export interface DistantNodesComponents {
   readonly self: string
   readonly clock: Clock
-  readonly host: Pick<Host, 'learn'>
   readonly links: Links
   readonly membership: Membership
   readonly directory: Pick<Directory, 'provide' | 'find'>
@@ -23,7 +22,6 @@ const DIRECTORY_KEY = 'phoenix/control-plane'
 const ASK_INTERVAL_MS = 1_000
 const ANSWER_TIMEOUT_MS = 5_000
 const SEARCH_INTERVAL_MS = 5_000
-const SEARCH_TIMEOUT_MS = 5_000
 /** The limit on unanswered questions. */
 const MAX_ASKED = 128
 const EMPTY = new Uint8Array()
@@ -131,22 +129,17 @@ export class DistantNodes implements LinkHandler {
   }
 
   async #find(): Promise<void> {
-    const { clock, directory, host } = this.#components
+    const { clock, directory } = this.#components
     const search = (this.#search = new AbortController())
-    const timer = clock.after(SEARCH_TIMEOUT_MS, () => search.abort())
     try {
-      for await (const { peer, addresses } of directory.find(DIRECTORY_KEY, { signal: search.signal })) {
-        host.learn(peer, addresses)
-        this.ask(peer)
-      }
+      for await (const peer of directory.find(DIRECTORY_KEY, { signal: search.signal })) this.ask(peer)
+      this.#firstSearchEnded ??= clock.monotonic()
     } catch (error) {
-      // A search that is cut short still contributes the nodes found so far.
+      // A search that fails still contributes the nodes found so far, but proves no absence.
       if (!(error instanceof MeshError)) throw error
     } finally {
-      timer.cancel()
       this.#search = undefined
       this.#searchedAt = clock.monotonic()
-      this.#firstSearchEnded ??= this.#searchedAt
     }
   }
 }

@@ -214,9 +214,9 @@ export class RequestRouter {
     return this.#withinTimeout(request, (bounds) => withDeadline(promise, this.#components.clock, bounds))
   }
 
-  /** A default timeout does not run while the requests ahead of this one wait for the network. */
+  /** A default timeout does not run while the requests ahead of this one wait for the network, or during a lookup. */
   #withinTimeout<T>(request: OutgoingRequest, wait: (bounds: ProgressBounds) => Promise<T>): Promise<T> {
-    const { clock, links, requests } = this.#components
+    const { clock, links, requests, resolver } = this.#components
     const { deadline, options, template, error } = request
     const { signal } = options
     const began = clock.monotonic()
@@ -224,6 +224,7 @@ export class RequestRouter {
     if (timeout === undefined || options.timeout !== undefined) return wait({ timeout, signal })
     let latest = began
     const movedAt = (): number => {
+      latest = Math.max(latest, resolver.lookedUpAt(template.name))
       if (request.waitsFor === 'link') latest = Math.max(latest, (error as LinkFullError).link.progress.movedAt)
       return (latest = requests.movedAt(links.all(), template.name, latest))
     }

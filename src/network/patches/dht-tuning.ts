@@ -39,7 +39,7 @@ export class ActiveQueries {
   }
 }
 
-/** Lets the DHT dial only during an application query. Its periodic refresh would cost each node five to ten dials. */
+/** Lets the DHT dial only during an application query. Its self-query would cost each node five to ten dials. */
 export function limitDials({ connectionManager }: KadDHTComponents, questions: ActiveQueries) {
   const openStream: typeof connectionManager.openStream = async (peer, protocol, options) => {
     if (!questions.open && isPeerId(peer) && connectionManager.getConnections(peer).length === 0) {
@@ -77,13 +77,27 @@ export function withoutKeepAlive({ peerStore }: KadDHTComponents): KadDHTCompone
   return withMember(peerStore, 'merge', merge)
 }
 
+interface Internals {
+  routingTable: { closestPeerTagger: { start(): void } }
+  routingTableRefresh: { afterStart(): void }
+  contentRouting: { routingTable: { kBucketSize: number } }
+}
+
 /**
- * Stops the table from tracking its twenty closest peers. It tracks them only to set the tags that `withoutKeepAlive`
- * drops. Its timer wakes an idle node, and each entry keeps a pooled buffer alive after its peer has left. Call this
- * before the table starts.
+ * Stops two timers that wake an idle node for nothing. The table tracks its twenty closest peers only to set the tags
+ * that `withoutKeepAlive` drops, and its refresh finds only peers that `limitPings` refuses. Call this before the table
+ * starts.
  */
-export function withoutClosestPeers(table: KadDHT): KadDHT {
-  const { routingTable } = table as unknown as { routingTable: { closestPeerTagger: { start(): void } } }
+export function withoutMaintenance(table: KadDHT): KadDHT {
+  const { routingTable, routingTableRefresh } = table as unknown as Internals
   routingTable.closestPeerTagger.start = () => {}
+  routingTableRefresh.afterStart = () => {}
+  return table
+}
+
+/** A search for providers would end at the first eight, which may all have stopped. It reads only that number here. */
+export function withAllProviders(table: KadDHT): KadDHT {
+  const { contentRouting } = table as unknown as Internals
+  contentRouting.routingTable = { kBucketSize: Number.POSITIVE_INFINITY }
   return table
 }
