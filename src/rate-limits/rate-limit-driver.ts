@@ -142,8 +142,10 @@ export class RateLimitDriver implements LinkHandler {
       // The limit must know of an absence before it meets the participants that have started meanwhile.
       limit.checkJoined()
       this.#sync(limit, new Map([[peer, this.#admits(peer, limit.definition.id) ? readRateEntry(value) : undefined]]))
-    } else if (event.kind === 'member-up') this.#hasHadPeers = true
-    else if (event.kind === 'member-down') {
+    } else if (event.kind === 'member-up') {
+      this.#hasHadPeers = true
+      if (this.#components.membership.crowded) for (const limit of this.#limits.values()) limit.checkJoined()
+    } else if (event.kind === 'member-down') {
       const { peer } = event.member.record
       const crashed = event.reason === 'replaced' || event.member.endedInContact === true
       for (const limit of this.#limits.values()) {

@@ -4,7 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
 import { ENTRY_PREFIX } from '../../protocols/rate-limits/constants.ts'
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
-import { aborted, withDeadline } from '../base/deadline.ts'
+import { abortable, aborted, handled, sleep, withDeadline } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import { holderAway, type StoredCopies } from '../membership/stored-copies.ts'
@@ -57,6 +57,7 @@ const STORE_DELAY_MS = 1_000
 /** How long a call without a timeout waits for the node that stores the limit, and how often that is checked. */
 const HOLDER_WAIT_MS = 15_000
 const HOLDER_POLL_MS = 250
+const CROWDED_POLL_MS = 1_000
 
 export class RateLimiter {
   readonly definition: Definition
@@ -124,6 +125,8 @@ export class RateLimiter {
 
   /** After it has rejected with `ERR_NOT_JOINED` or `ERR_TIMEOUT`, the next read starts a new wait. */
   get ready(): Promise<void> {
+    const crowding = this.#crowding()
+    if (crowding !== undefined) return handled(Promise.reject(crowding))
     if (this.#ready !== undefined) return this.#ready.promise
     const ready = Promise.withResolvers<void>()
     // Awaiting it is optional.
@@ -181,11 +184,10 @@ export class RateLimiter {
     const { signal } = this.#closing
     const attempt = ++this.#attempts
     try {
-      const joining = membership.whenJoined({ timeout: Number.POSITIVE_INFINITY, signal })
-      if (joining !== undefined) {
+      if (!membership.isJoined || membership.crowded) {
         // A node that joins must not take over from the owner that it finds.
         this.#unsettle(Number.MAX_SAFE_INTEGER)
-        await joining
+        await this.#awaitWholeView(signal)
         this.#unsettle(Math.floor(clock.now()))
       } else this.#announce()
       this.#hasJoined = true
@@ -242,9 +244,10 @@ export class RateLimiter {
     this.handle({ kind: 'unsettle', since })
   }
 
-  /** Stops granting if the node has lost the mesh. Calls without a timeout of their own fail unless it returns soon. */
+  /** Stops granting if the node has lost the mesh or its view is full. Calls without a timeout of their own fail unless it returns soon. */
   checkJoined(): void {
-    if (!this.#hasJoined || this.#components.membership.isJoined) return
+    const { isJoined, crowded } = this.#components.membership
+    if (!this.#hasJoined || (isJoined && !crowded)) return
     this.#hasJoined = false
     void this.#settle()
     // A pending `ready` keeps waiting, and the next read gets a new promise in any case.
@@ -255,6 +258,29 @@ export class RateLimiter {
     this.#whenJoined()?.catch((error: Error) => {
       for (const [ticket] of tickets) this.#giveUp(ticket, error)
     })
+  }
+
+  /** A full view may lack participants, and each group of them that know each other would grant the whole quota. */
+  #crowding(): MeshError | undefined {
+    const { id, distributed } = this.definition
+    if (!distributed || !this.#components.membership.crowded) return undefined
+    const message = `Distributed rate limit "${id}" grants nothing on this node, because the mesh is larger than limits.members and the view may lack nodes that share it. Raise limits.members.`
+    return new MeshError('ERR_LIMIT', message, { details: { id, key: 'limits.members' } })
+  }
+
+  /** Waits until the node has joined and its view has room for the whole mesh. Calls fail while the view is full. */
+  async #awaitWholeView(signal: AbortSignal): Promise<void> {
+    const { membership, clock } = this.#components
+    do {
+      const error = this.#crowding()
+      if (error === undefined) await membership.whenJoined({ timeout: Number.POSITIVE_INFINITY, signal })
+      else {
+        for (const ticket of [...this.#waiting.keys()]) this.#giveUp(ticket, error)
+        this.#ready?.reject(error)
+        this.#ready = undefined
+        await abortable(sleep(clock, CROWDED_POLL_MS), signal)
+      }
+    } while (membership.crowded || !membership.isJoined)
   }
 
   #whenJoined(timeout?: number): Promise<void> | undefined {
@@ -272,7 +298,8 @@ export class RateLimiter {
 
   acquire(tokens: number, options: AcquireOptions): Promise<Acquired> {
     const { key = '', wait = false, signal, timeout = wait ? Number.POSITIVE_INFINITY : ANSWER_TIMEOUT_MS } = options
-    if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
+    const refusal = this.#refusal ?? this.#crowding()
+    if (refusal !== undefined) return Promise.reject(refusal)
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = Promise.withResolvers<Acquired>()
     const ticket = ++this.#ticket

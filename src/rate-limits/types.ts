@@ -18,8 +18,8 @@ export interface RateLimit
   readonly id: string
   /**
    * Resolves once `acquire()` answers from the limit's true state. Rejects with `ERR_STOPPED`, `ERR_NO_SUCH_BUCKET` if it
-   * is removed first, or for a distributed limit with `ERR_NOT_JOINED`, or `ERR_TIMEOUT` while the only node that stores
-   * it is away. After those two, reading it again starts a new wait.
+   * is removed first, or for a distributed limit with `ERR_NOT_JOINED`, `ERR_LIMIT` while the membership view is full, or
+   * `ERR_TIMEOUT` while the only node that stores it is away. After those three, reading it again starts a new wait.
    */
   readonly ready: Promise<void>
 }
@@ -66,8 +66,8 @@ export interface RateLimits {
    * Takes all of `tokens` (default 1) or none. A distributed limit answers once it is `ready`.
    *
    * Rejects with `ERR_NOT_JOINED` if the limit is distributed and the node does not join within `timeout`, by default
-   * 5 s. Also rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst, or more than the reachable
-   * share for 11 minutes), `ERR_QUEUE_FULL` (10,000 waiting calls for the key, 1,000,000 for the limit, or 5,000,000 keys
+   * 5 s. Also rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst, more than the reachable
+   * share for 11 minutes, or a distributed limit on a node whose view is full), `ERR_QUEUE_FULL` (10,000 waiting calls for the key, 1,000,000 for the limit, or 5,000,000 keys
    * whose buckets are not full), `ERR_TIMEOUT` (also while the only node that stores the limit is away), `ERR_ABORTED`,
    * `ERR_STOPPED` or `ERR_CONFIG`.
    */
