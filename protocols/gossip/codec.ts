@@ -13,7 +13,9 @@ const KINDS = {
   'map-digest': FRAME.mapDigest,
   'map-changes': FRAME.mapChanges,
   'map-census': FRAME.mapCensus,
-  'map-confirm': FRAME.mapConfirm
+  'map-confirm': FRAME.mapConfirm,
+  'map-inquiry': FRAME.mapInquiry,
+  'map-holders': FRAME.mapHolders
 }
 
 const frames = frameCodecOf('gossip', KINDS, { ...FRAMES, ...MAP_FRAMES })

@@ -36,6 +36,8 @@ export const BUCKETS = 256
 export const MAX_MAP_NAME_BYTES = 256
 /** Prefix of the membership entry that announces a replica. */
 export const ENTRY_PREFIX = 'gossip-map/'
+/** The most holders that the answer to an inquiry names. */
+export const MAX_REFERRALS = 4
 /** Key and encoded value limits, chosen so that one write fits a rumour. */
 export const MAX_KEY_BYTES = 1_024
 export const MAX_VALUE_BYTES = 60 * 1_024
@@ -66,5 +68,8 @@ export const FRAME = {
   /** All live dots of some buckets. Counted, so that it cannot overtake the changes. */
   mapCensus: 0x16,
   /** The sender has merged a version of the receiver's map. */
-  mapConfirm: 0x17
+  mapConfirm: 0x17,
+  /** Asks which nodes hold a map. */
+  mapInquiry: 0x18,
+  mapHolders: 0x19
 } as const

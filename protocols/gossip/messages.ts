@@ -1,6 +1,7 @@
 /** Messages of the gossip protocol. */
 
 import * as f from '../envelope/control/fields.ts'
+import { MAX_ADDRESS_BYTES, MAX_ADDRESSES } from '../overlay/constants.ts'
 import { MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
 import {
   BUCKETS,
@@ -11,7 +12,8 @@ import {
   MAX_MAP_NAME_BYTES,
   MAX_NAMED_WRITERS,
   MAX_PEER_BYTES,
-  MAX_RANGES
+  MAX_RANGES,
+  MAX_REFERRALS
 } from './constants.ts'
 
 /** Ascending, non-adjacent ranges of positive integers: first, last, first, last … */
@@ -123,7 +125,17 @@ export const FRAMES = {
     /** Fingerprints of the other rows: one for all of them, or one for each bucket of writers. */
     rest: f.refine(f.list(f.count, BUCKETS), `1 or ${BUCKETS} sums`, ({ length }) => length === 1 || length === BUCKETS)
   }),
-  'map-confirm': f.struct({ map: MAP_NAME, version: f.count })
+  'map-confirm': f.struct({ map: MAP_NAME, version: f.count }),
+  'map-inquiry': f.struct({ map: MAP_NAME }),
+  /** Whether the sender has a replica, and some of the other holders in its view. */
+  'map-holders': f.struct({
+    map: MAP_NAME,
+    holds: f.flag,
+    others: f.list(
+      f.struct({ peer: f.name(MAX_PEER_BYTES), addresses: f.list(f.text(MAX_ADDRESS_BYTES), MAX_ADDRESSES) }),
+      MAX_REFERRALS
+    )
+  })
 }
 
 type Frame = f.Tagged<'kind', typeof FRAMES>
@@ -131,6 +143,8 @@ export type Compare = Extract<Frame, { kind: 'compare' }>
 export type Digest = Extract<Frame, { kind: 'digest' }>
 export type MapCompare = Extract<Frame, { kind: 'map-compare' }>
 export type MapDigest = Extract<Frame, { kind: 'map-digest' }>
+export type MapHolderList = Extract<Frame, { kind: 'map-holders' }>
+export type HolderMessage = Extract<Frame, { kind: 'map-inquiry' }> | MapHolderList
 type MapConfirm = Extract<Frame, { kind: 'map-confirm' }>
 
 /**
@@ -166,4 +180,4 @@ export interface MapCensus {
 
 export type RumourMessage = Compare | Digest | Relayed
 export type MapMessage = MapCompare | MapDigest | MapChanges | MapCensus | MapConfirm
-export type GossipMessage = RumourMessage | MapMessage
+export type GossipMessage = RumourMessage | MapMessage | HolderMessage

@@ -220,6 +220,10 @@ export class GossipDriver implements LinkHandler {
     const message = decodeGossip(kind, body)
     if (COUNTED.has(kind)) link.consumed(body.length)
     if (this.#stopped) return
+    if (message.kind === 'map-inquiry' || message.kind === 'map-holders') {
+      this.maps.inquiries.receive(link, message)
+      return
+    }
     this.#join()
     if (!this.#sender.received(link, message)) return
     if ('map' in message) this.maps.receive(link.peer, message, link)

@@ -1,6 +1,6 @@
 /** Drives one replica of a gossip map: fetches its contents, compares it with peers, and hands it over. */
 
-import { MeshError } from '../../protocols/errors.ts'
+import { describeThrown, MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import type { MapMessage } from '../../protocols/gossip/messages.ts'
 import type { CopyHolder } from '../../protocols/overlay/stored-copies.ts'
@@ -10,14 +10,17 @@ import { holderAway } from '../membership/stored-copies.ts'
 import { CopyAnnouncer } from './copy-announcer.ts'
 import type { ReplicaInput } from './core/map-replica.ts'
 import { type Holder, MapSources, type ReplicaState } from './core/map-sources.ts'
+import { directoryKeyOf, type HolderSearch } from './holder-search.ts'
 import type { MapHolders } from './map-holders.ts'
 import type { GossipSender } from './sender.ts'
 import type { SharedMap } from './shared-map.ts'
 import type { GossipComponents } from './types.ts'
 
-interface Components extends Pick<GossipComponents, 'membership' | 'copies' | 'clock' | 'host' | 'broadcast'> {
+interface Components
+  extends Pick<GossipComponents, 'membership' | 'copies' | 'directory' | 'clock' | 'host' | 'broadcast'> {
   sender: GossipSender
   holders: MapHolders
+  search: HolderSearch
   isDraining(): boolean
   isWholeMesh(isGone?: (peer: string) => boolean): boolean
   /** Resolves once earlier local writes have been passed to the broadcast. */
@@ -49,7 +52,7 @@ const LINGER_MS = 10_000
 /**
  * A replica is ready once its node has joined and it has merged the holders that `MapSources` names. It concludes that
  * no holder is ready only after all members have acknowledged its own entry, because their entries have arrived by then.
- * It is never ready while an absent node is known to store a change that it lacks.
+ * It is never ready while an absent node is known to store a change that it lacks, or while a full view may lack its holders.
  * After a sleep or a loss of all peers, the next `ready` merges the holders again. The replica serves its peers meanwhile.
  *
  * A write is safe once it is on disk or a peer has confirmed it. A replica that ends also hands over the writes of
@@ -95,6 +98,7 @@ export class MapSync {
 
   open(wasStored: boolean): void {
     this.map.open()
+    this.#c.search.restart()
     this.#resetSources()
     this.#wasStored = wasStored
     this.#openedAt = this.#c.clock.monotonic()
@@ -260,6 +264,7 @@ export class MapSync {
   stop(): void {
     this.#stopped.abort(new MeshError('ERR_STOPPED', `Map "${this.map.name}" is closed.`))
     this.#timer?.cancel()
+    this.#c.search.stop()
     this.#c.sender.abandon(this.map.id)
     this.map.close()
     for (const wait of this.#waits) wait.reject(this.#stopped.signal.reason)
@@ -273,6 +278,8 @@ export class MapSync {
       if (!this.#stopped.signal.aborted) this.#copy.round(hasReadyPeer || !this.#c.membership.isJoined)
     }
     if (map.isLoaded && map.durable) map.save().then(announce, () => {})
+    if (map.isStored) this.#c.directory.provide(directoryKeyOf(map.id, 'stored-map'))
+    if (map.isOpen) this.#c.search.poll()
     if (map.isOpen) this.#handle({ kind: 'round', peers: this.#c.holders.partners(map.id) })
     else if (this.#calls === 0 && (!map.durable || this.#c.clock.monotonic() - this.#heardAt > LINGER_MS))
       void this.close()
@@ -284,6 +291,7 @@ export class MapSync {
     if (message.kind === 'map-changes' || message.kind === 'map-digest') this.#link = link
     if (message.kind === 'map-confirm' && !this.map.isOpen) this.#noteTaker(from, message.version)
     this.#heardAt = now
+    if (this.map.isOpen) this.#c.search.heard(from)
     const handle = (): void => this.#handle({ kind: 'receive', from, message }, link)
     if (this.map.isLoaded) handle()
     else this.map.load().then(handle, () => {})
@@ -342,10 +350,12 @@ export class MapSync {
     const wasOpened = Number.isFinite(this.#openedAt)
     const isFetching = (): boolean => wasOpened && !this.#isMerged && (map.isOpen || this.#waits.size > 0)
     if (!isFetching() && this.#waits.size === 0) return
+    const isSearched = !wasOpened || this.#c.search.poll()
+    if (!isSearched && this.#c.search.isAdvancing) this.#movedAt = this.#c.clock.monotonic()
     const holders = this.#c.holders.of(map.id)
-    if (isFetching() && map.isLoaded && this.#c.membership.isJoined) this.#fetch(holders)
+    if (isFetching() && isSearched && map.isLoaded && this.#c.membership.isJoined) this.#fetch(holders)
     const takers = holders.filter((holder) => stays(holder) && (wasOpened || holder.state !== 'stored'))
-    for (const wait of this.#waits) if (this.#settle(wait, takers)) this.#waits.delete(wait)
+    for (const wait of this.#waits) if (this.#settle(wait, takers, isSearched)) this.#waits.delete(wait)
     const isAwaited = this.#waits.values().some(({ version }) => version > 0)
     if (isAwaited && takers.length > 0 && (isRetry || this.#offered <= map.replica.confirmed)) this.#offer(takers)
     if (!isAwaited) this.#retries = 0
@@ -397,14 +407,18 @@ export class MapSync {
   }
 
   /** Returns true if the wait is over. */
-  #settle({ version, isOptional, since, resolve, reject }: Wait, takers: readonly Holder[]): boolean {
+  #settle(
+    { version, isOptional, since, resolve, reject }: Wait,
+    takers: readonly Holder[],
+    isSearched: boolean
+  ): boolean {
     const { map } = this
     const { membership, clock } = this.#c
     const movedAt = Math.max(since, this.#movedAt, this.#link?.progress.movedAt ?? since)
     const isSilent = clock.monotonic() - Math.max(movedAt, this.#heardAt) >= SILENCE_MS
     const isAlone = isOptional
       ? isSilent || !takers.some(({ isAlive }) => isAlive)
-      : takers.length === 0 && membership.isJoined && this.#awaitedHolder() === undefined
+      : takers.length === 0 && isSearched && membership.isJoined && this.#awaitedHolder() === undefined
     if (version === 0 && !isOptional ? this.#isMerged : map.replica.confirmed >= version || isAlone) resolve()
     else if (map.state.isOverfull) reject(map.overfull())
     else if (clock.monotonic() - movedAt >= STALL_MS) reject(this.#stalled(version === 0 ? 'sent' : 'confirmed'))
@@ -414,7 +428,7 @@ export class MapSync {
 
   #stalled(verb: 'sent' | 'confirmed'): MeshError {
     const { id, name } = this.map
-    const { membership, holders } = this.#c
+    const { membership, holders, search } = this.#c
     if (!membership.isJoined)
       return new MeshError(
         'ERR_NOT_JOINED',
@@ -422,6 +436,10 @@ export class MapSync {
       )
     const absent = this.#awaitedHolder()
     if (absent !== undefined) return holderAway(`map "${name}"`, absent)
+    if (search.failure !== undefined && !search.poll()) {
+      const text = `The search for the holders of map "${name}" has failed, and this node's view of limits.members nodes may lack them. ${describeThrown(search.failure)} The node keeps trying, so ask again later.`
+      return new MeshError('ERR_TIMEOUT', text, { cause: search.failure })
+    }
     const peers = holders.of(id).map(({ peer }) => peer)
     const names = peers.slice(0, 3).map((peer) => `"${membership.member(peer)?.record.name ?? peer}"`)
     const hint = names.length === 0 ? '' : ` Check the nodes that hold it, such as ${names.join(', ')}.`

@@ -8,6 +8,8 @@ import type { MapChange, MapMessage } from '../../protocols/gossip/messages.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { elementOf } from './collections.ts'
+import { HolderInquiries } from './holder-inquiries.ts'
+import { directoryKeyOf, HolderSearch } from './holder-search.ts'
 import type { ReceivedRumour } from './listeners.ts'
 import { MapDeliveries } from './map-deliveries.ts'
 import { MapHolders } from './map-holders.ts'
@@ -42,6 +44,7 @@ const CHANGES_BYTES = 48 * 1_024
  * stored ones that a peer has asked for or may lack. Changes spread as rumours, and each replica has a `MapSync` for the rest.
  */
 export class Maps {
+  readonly inquiries: HolderInquiries
   readonly #c: MapsComponents
   readonly #holders: MapHolders
   readonly #deliveries: MapDeliveries
@@ -56,10 +59,14 @@ export class Maps {
   #lost = 0
   #isDraining = false
   #isStopped = false
+  readonly #admits = (peer: string, id: string): boolean => this.#c.admits(peer, mapName(id))
 
   constructor(components: MapsComponents) {
     this.#c = components
-    this.#holders = new MapHolders({ ...components, admits: (peer, id) => components.admits(peer, mapName(id)) })
+    const admits = this.#admits
+    this.#holders = new MapHolders({ ...components, admits })
+    const holds = (id: string): boolean => this.#replicas.has(id) || this.#stored.has(id)
+    this.inquiries = new HolderInquiries({ ...components, admits, holders: this.#holders, holds })
     const deliver = async (id: string): Promise<void> => (this.#isDraining ? undefined : this.#addStored(id)?.close())
     this.#deliveries = new MapDeliveries({ ...components, holders: this.#holders, deliver })
     components.membership.subscribe((event) => {
@@ -158,12 +165,19 @@ export class Maps {
     const sync: MapSync = new MapSync(map, {
       ...this.#c,
       holders: this.#holders,
+      search: new HolderSearch(id, {
+        ...this.#c,
+        admits: this.#admits,
+        holders: this.#holders,
+        inquiries: this.inquiries
+      }),
       isDraining: () => this.#isDraining,
       broadcasted: () => this.#flushing,
       released: () => this.#release(sync)
     })
     this.#replicas.get(id)?.stop()
     this.#replicas.set(id, sync)
+    this.#c.directory.provide(directoryKeyOf(id))
     this.#scheduleRound()
     return sync
   }
@@ -188,7 +202,7 @@ export class Maps {
   receive(from: string, message: MapMessage, link: Link): void {
     const id = message.map
     if (message.kind === 'map-changes') checkReadable(id, message.changes)
-    if (!this.#c.admits(from, mapName(id))) return
+    if (!this.#admits(from, id)) return
     if (message.kind === 'map-digest' || message.kind === 'map-compare') this.#addStored(id)
     this.#replicas.get(id)?.receive(from, message, link)
   }
@@ -271,12 +285,14 @@ export class Maps {
     if (this.#stored.has(id)) this.#announceStored(id, isStored ? taker : undefined)
     else {
       this.#c.membership.delete(ENTRY_PREFIX + id)
+      this.#c.directory.withdraw(directoryKeyOf(id))
       this.#c.copies.release(ENTRY_PREFIX + id)
     }
   }
 
   #announceStored(id: string, taker: string | undefined): void {
     this.#c.membership.set(ENTRY_PREFIX + id, 'stored')
+    for (const kind of ['map', 'stored-map'] as const) this.#c.directory.provide(directoryKeyOf(id, kind))
     this.#deliveries.released(id, taker)
   }
 }

@@ -2,7 +2,9 @@
 
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
+import type { Directory } from '../directory/types.ts'
 import type { Links, WindowSizing } from '../links/types.ts'
+import type { SharedPins } from '../membership/shared-pins.ts'
 import type { StoredCopies } from '../membership/stored-copies.ts'
 import type { Membership } from '../membership/types.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
@@ -10,10 +12,12 @@ import type { Store } from '../storage/types.ts'
 import type { GossipOptions } from './core/options.ts'
 
 export interface GossipComponents {
-  host: Pick<Host, 'peer' | 'sign' | 'verify' | 'isConnected'>
+  host: Pick<Host, 'peer' | 'sign' | 'verify' | 'isConnected' | 'dial' | 'learn'>
   links: Links & Pick<WindowSizing, 'roundTripTo'>
   broadcast: Broadcast
   membership: Membership
+  pins: SharedPins
+  directory: Pick<Directory, 'provide' | 'provided' | 'withdraw' | 'find' | 'forget'>
   copies: StoredCopies
   /** The overlay's neighbours, which map rounds prefer to other connected peers. */
   neighbours: () => readonly string[]

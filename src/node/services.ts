@@ -37,6 +37,7 @@ import type { LinkTable } from '../links/link-table.ts'
 import { reportAbsences } from '../membership/absences.ts'
 import { createMembership } from '../membership/create.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
+import { SharedPins } from '../membership/shared-pins.ts'
 import { StoredCopies } from '../membership/stored-copies.ts'
 import type { RequestResponse } from '../messaging/calls/request-response.ts'
 import { createMessageBuilder } from '../messaging/create.ts'
@@ -205,7 +206,16 @@ export class Services {
     this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
     const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, membership }))
     whenNeeded(membership, () => directory.start())
-    const networkTier = { ...foundation, ...security, links, membership, directory, broadcast: this.overlay.broadcast }
+    const pins = new SharedPins(membership)
+    const networkTier = {
+      ...foundation,
+      ...security,
+      links,
+      membership,
+      pins,
+      directory,
+      broadcast: this.overlay.broadcast
+    }
 
     this.roles = createRoles(config, { ...networkTier, admission: network.admission, Roles: platform.roles })
     this.enrolment = platform.enrol?.({

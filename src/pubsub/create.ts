@@ -30,7 +30,7 @@ interface Config {
 
 interface Components
   extends FeatureContext<PubSubEvent | StorageEvent>,
-    Pick<PubSubComponents, 'broadcast' | 'links' | 'membership' | 'directory'> {
+    Pick<PubSubComponents, 'broadcast' | 'links' | 'membership' | 'pins' | 'directory'> {
   order: CausalDriver
   router: Router
   messageBuilder: MessageBuilder
@@ -57,6 +57,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const decoder = new StandaloneDecoder()
   const pubsub = new PubSub({
     membership,
+    pins: components.pins,
     directory: components.directory,
     links,
     broadcast,

@@ -6,10 +6,12 @@ import { encodeChanges } from '../../protocols/gossip/map-codec.ts'
 import type { GossipMessage } from '../../protocols/gossip/messages.ts'
 import { BatchWriter, openPacket, packetToSign, sealPacket, signatureInput } from '../../protocols/gossip/packet.ts'
 import { DEFAULT_QUEUE_LIMITS } from '../../src/base/core/flow/watermarks.ts'
+import { createDirectory } from '../../src/directory/directory.ts'
 import { GossipDriver } from '../../src/gossip/gossip.ts'
 import { GossipSender, type OutgoingGossip } from '../../src/gossip/sender.ts'
 import type { GossipComponents, GossipEvent } from '../../src/gossip/types.ts'
 import type { Links } from '../../src/links/types.ts'
+import { SharedPins } from '../../src/membership/shared-pins.ts'
 import { StoredCopies } from '../../src/membership/stored-copies.ts'
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 import { codec, createTestMesh, message, type TestMesh, type TestNode } from '../pubsub/mesh.ts'
@@ -52,6 +54,8 @@ describe('the gossip of a node', () => {
         links,
         broadcast,
         membership,
+        pins: new SharedPins(membership),
+        directory: createDirectory({ ...place.network, clock: place.clock, membership }),
         copies: new StoredCopies(membership, place.clock),
         clock: place.clock,
         rng: place.rng,

@@ -257,6 +257,7 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
     }
     const directory = { locate: async () => undefined }
     const pubsub = new PubSub({
+      pins: { set() {} },
       admission: ALLOW_ALL,
       membership,
       directory,

@@ -250,7 +250,11 @@ export const groups: readonly Target[] = [
     name: 'gossip',
     read: framed(decodeGossip),
     write: (message) => frame(encodeGossip(message)),
-    values: rumours
+    values: [
+      ...rumours,
+      { kind: 'map-inquiry', map: 'flags' },
+      { kind: 'map-holders', map: 'flags', holds: true, others: [{ peer: 'a', addresses: ['/memory/a'] }] }
+    ] satisfies GossipMessage[]
   }),
   target({
     name: 'gossip packet',

@@ -16,6 +16,7 @@ import type { LetterReader } from '../../delivery/sender/dead-letters/dead-lette
 import type { DeadLetterQueue } from '../../delivery/sender/dead-letters/dead-letters.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
+import type { SharedPins } from '../../membership/shared-pins.ts'
 import type { Distances, Membership, Pinning } from '../../membership/types.ts'
 import type { PublishResult, WaitOptions } from '../../messaging/types.ts'
 import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
@@ -46,6 +47,7 @@ export interface MessageCodec {
 
 export interface PubSubComponents {
   membership: Membership & Pinning & Distances
+  pins: Pick<SharedPins, 'set'>
   directory: Pick<Directory, 'locate'>
   links: Links & WindowSizing
   broadcast: Broadcast

@@ -76,7 +76,7 @@ export class Rendezvous implements LinkHandler {
     const patterns = (): string[] => Array.from(this.#patterns.values(), ({ pattern }) => pattern).sort()
     this.#own = new OwnListing({ ...components, patterns, flood: (listing) => exchange.flood(listing) })
     const changed = (peer: string): void =>
-      membership.pin(peer, this.#subscribers.has(peer) || this.#publishers.has(peer))
+      components.pins.set(this, peer, this.#subscribers.has(peer) || this.#publishers.has(peer))
     this.#publishers = new PinnedPublishers({ ...components, changed })
     this.#subscribers = new PinnedSubscribers({
       ...components,

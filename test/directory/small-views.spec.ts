@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict'
+import type { Node } from '../../src/index.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
+
+const SMALL = { limits: { members: 3 }, overlay: { type: 'hyparview', activeView: 3 } } as const
+const knows = (node: Node, other: Node): boolean => node.peers().some(({ peerId }) => peerId === String(other.peerId))
+
+/** A mesh of small views, and the indexes of two nodes that do not know each other. */
+async function strangers(options: object = {}, size = 10): Promise<[Mesh, number, number]> {
+  const mesh = await createMesh({ nodes: Array.from({ length: size }, () => SMALL), ready: false, ...options })
+  await mesh.advance(15_000)
+  for (const [i, a] of mesh.nodes.entries()) {
+    const j = mesh.nodes.findLastIndex((b) => b !== a && !knows(a, b) && !knows(b, a))
+    if (i > 0 && j > 0) return [mesh, i, j]
+  }
+  throw new Error('Every view has the whole mesh.')
+}
+
+describe('a view that cannot hold the mesh', () => {
+  let mesh: Mesh
+  let [i, j] = [0, 0]
+  afterEach(() => {
+    for (const index of mesh.nodes.keys()) mesh.crash(index)
+    return mesh.stop()
+  })
+
+  it('finds the holders of a map and a set, which then confirm each other', async () => {
+    ;[mesh, i, j] = await strangers()
+    const [holder, opener] = [mesh.nodes[i]!.gossip, mesh.nodes[j]!.gossip]
+    const kind = 'observed-remove-set'
+    holder.map('flags').set('model', 'small')
+    holder.map('online', { kind }).add('edge')
+    await mesh.advance(15_000)
+    const [map, set] = [opener.map('flags'), opener.map('online', { kind })]
+    await Promise.all([map.ready, set.ready])
+    assert.deepEqual([[...map], [...set]], [[['model', 'small']], ['edge']])
+    await mesh.advance(1_000)
+    holder.map('flags').set('model', 'large')
+    await holder.map('flags').flush()
+    assert.equal(map.get('model'), 'large')
+  })
+
+  it('finds a map that has yet to reach the directory, through a member with a whole view', async () => {
+    mesh = await createMesh({ nodes: [...Array(8).fill({}), { limits: { members: 2 } }], ready: false })
+    mesh.crash(8)
+    for (const node of mesh.nodes.slice(0, 8)) {
+      for (let n = 0; n < 20; n++) node.gossip.map(`${node.name}-${n}`).set('key', n)
+    }
+    await mesh.advance(15_000)
+    const device = await mesh.restart(8)
+    const maps = mesh.nodes.slice(0, 8).map(({ name }) => device.gossip.map(`${name}-19`))
+    assert.deepEqual(await Promise.all(maps.map((map) => map.ready.then(() => map.get('key')))), Array(8).fill(19))
+  })
+
+  it('makes a new map ready, and joins replicas that were opened at once', async () => {
+    ;[mesh, i, j] = await strangers()
+    const maps = [i, j].map((index) => mesh.nodes[index]!.gossip.map('new'))
+    for (const [n, map] of maps.entries()) map.set(`key-${n}`, n)
+    await Promise.all(maps.map(({ ready }) => ready))
+    await mesh.advance(3_000)
+    assert.deepEqual([maps[0]!.size, maps[1]!.size], [2, 2])
+  })
+
+  it('waits for a stored copy whose holder is away, and gets it after the restart [slow]', async () => {
+    ;[mesh, i, j] = await strangers({ disks: true })
+    const stored = mesh.nodes[i]!.gossip.map('flags')
+    stored.set('model', 'small')
+    await stored.flush()
+    await mesh.advance(15_000)
+    mesh.crash(i)
+    const map = mesh.nodes[j]!.gossip.map('flags')
+    await assert.rejects(map.ready, { code: 'ERR_TIMEOUT' })
+    await mesh.restart(i)
+    await map.ready
+    assert.equal(map.get('model'), 'small')
+  })
+
+  it('catches up with a holder that was asleep while the map was opened [slow]', async () => {
+    ;[mesh, i, j] = await strangers()
+    mesh.nodes[i]!.gossip.map('flags').set('model', 'small')
+    await mesh.advance(15_000)
+    mesh.pause(i)
+    await mesh.advance(30_000)
+    const map = mesh.nodes[j]!.gossip.map('flags')
+    await map.ready
+    mesh.resume(i)
+    await mesh.advance(20_000)
+    assert.equal(map.get('model'), 'small')
+  })
+
+  it('finds an agent and a map after every other node has been replaced [slow]', async () => {
+    mesh = await createMesh({ nodes: Array(23).fill(SMALL), ready: false })
+    for (let spare = 12; spare < 23; spare++) mesh.crash(spare)
+    await mesh.advance(15_000)
+    const host = mesh.nodes[0]!
+    await host.agent('worker', { handle: { ping: () => 'pong' } })
+    host.gossip.map('flags').set('model', 'small')
+    for (let old = 1; old < 12; old++) {
+      await mesh.restart(old + 11)
+      mesh.crash(old)
+      await mesh.advance(10_000)
+    }
+    for (const node of mesh.nodes.slice(12)) {
+      const caller = await node.agent('caller')
+      assert.equal((await caller.request('worker', null, { type: 'ping' })).data, 'pong')
+    }
+    const map = mesh.nodes.at(-1)!.gossip.map('flags')
+    await map.ready
+    assert.equal(map.size, 1)
+  })
+
+  it('discovers an agent that twenty other nodes have withdrawn or lost [slow]', async () => {
+    ;[mesh, i, j] = await strangers({}, 26)
+    const others = [...mesh.nodes.keys()].filter((index) => index !== i && index !== j)
+    const handle = { ping: () => 'pong' }
+    const agents = await Promise.all(others.map((index) => mesh.nodes[index]!.agent('worker', { handle })))
+    await mesh.nodes[i]!.agent('worker', { handle })
+    await Promise.all(agents.map((agent) => agent.close()))
+    for (const index of others.slice(-4)) mesh.crash(index)
+    await mesh.advance(15_000)
+    for (const query of [{ name: 'worker' }, { type: 'ping' }]) {
+      const found = await mesh.nodes[j]!.discover(query)
+      assert.deepEqual(
+        found.map(({ name, instances }) => [name, instances]),
+        [['worker', 1]]
+      )
+    }
+  })
+
+  it('grants nothing from a distributed rate limit, and leaves it to the nodes with whole views', async () => {
+    mesh = await createMesh({ nodes: [{ limits: { members: 2 } }, {}, {}, {}], ready: false })
+    for (const late of [2, 3]) mesh.crash(late)
+    await mesh.advance(15_000)
+    const options = { capacity: 10, refillRate: 0.001, distributed: true }
+    const [device, server] = mesh.nodes.map(({ rateLimits }) => rateLimits)
+    for (const limits of [device!, server!]) await limits.create('api', options).ready
+    await device!.acquire('api', 2)
+    const waiting = assert.rejects(device!.acquire('api', 10, { wait: true }), { code: 'ERR_LIMIT' })
+    for (const late of [2, 3]) await mesh.restart(late)
+    await waiting
+    await assert.rejects(device!.acquire('api', 1), { code: 'ERR_LIMIT', message: /limits\.members/ })
+    await assert.rejects(device!.get('api')!.ready, { code: 'ERR_LIMIT' })
+    assert.equal((await server!.acquire('api', 1)).granted, true)
+  })
+})
