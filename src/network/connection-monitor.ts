@@ -7,7 +7,7 @@ import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import { systemClock } from '../system/clock.ts'
 import { ConnectionCheck, type ProbeAnswer } from './core/connection-check.ts'
 import type { HostLimits } from './limits.ts'
-import { countReceivedBytes } from './patches/internals.ts'
+import { countReceivedBytes, ping } from './patches/internals.ts'
 
 /** A peer has one probe in flight. The rest allows for streams whose close is still on its way. */
 const MAX_PROBE_STREAMS = 8
@@ -27,7 +27,8 @@ export class ConnectionMonitor {
       clock: systemClock,
       failureTimeout: limits.failureTimeout,
       roundTrip,
-      probe: (connection, done) => void probe(connection).then(done),
+      // Two peers that dial each other at once keep both connections. A stream costs many times as much as a ping.
+      probe: (connection, done, isRoutine) => void ((isRoutine && ping(connection)) || probe(connection)).then(done),
       received: (connection) => this.received(connection),
       abort: (connection) => {
         const message = `A connection to ${connection.remotePeer} stayed silent while the peer answered on another.`

@@ -71,7 +71,7 @@ export class SimulatedHost implements Host, Endpoint {
     this.#check = new ConnectionCheck({
       clock,
       failureTimeout: FAILURE_TIMEOUT_MS,
-      probe: (connection, done) => connection.probe(this, done),
+      probe: (connection, done, isRoutine) => connection.probe(this, (answer) => done(isRoutine ? {} : answer)),
       received: (connection) => connection.receivedBy(this),
       roundTrip: (peer) => this.roundTrip?.(peer),
       abort: (connection) => connection.abort(this, 'the peer answers only on another connection')

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
+import { mock } from 'node:test'
 import { multiaddr } from '@multiformats/multiaddr'
 import { CONNECTION_CHECK, NO_COUNT } from '../../protocols/connection-check/constants.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
@@ -80,6 +81,20 @@ describe('a connection that a router has forgotten', () => {
     await until(() => before.closes.length === 1)
     assert.equal((await third.host.open(home.host.peer, '/test')).transport, 'relay')
     silent.close()
+  })
+
+  it('is sought without new streams while all connections answer, and is still found', async () => {
+    const limits = { failureTimeout: 300 }
+    const [cloud, home] = [await loopback.start(LOOPBACK, limits), await loopback.start(LOOPBACK)]
+    using router = await routerTo(addressOf(cloud))
+    await home.host.dial(router.address)
+    await home.libp2p.dial(multiaddr(addressOf(cloud)), { force: true })
+    await until(() => cloud.libp2p.getConnections().length === 2)
+    const { muxer } = cloud.libp2p.getConnections()[0] as unknown as { muxer: { echo(): Promise<object> } }
+    const pings = mock.method(muxer, 'echo')
+    await until(() => pings.mock.callCount() >= 2)
+    router.forget({ silent: true })
+    await until(() => cloud.libp2p.getConnections().length === 1)
   })
 
   it('is not disowned by a process that never had it', async () => {

@@ -20,14 +20,18 @@ export interface ProbeAnswer {
 }
 
 export interface ConnectionCheckOptions<Connection> {
-  readonly clock: { monotonic(): number; after(ms: number, fn: () => void): { cancel(): void } }
+  readonly clock: {
+    monotonic(): number
+    after(ms: number, fn: () => void): { cancel(): void }
+    align?(period: number): number
+  }
   /** In ms. A connection may be silent for at least this long, unless the peer has dialled again or disowned it. */
   readonly failureTimeout: number
   /**
    * Asks the peer's process for an answer on this connection, without a timeout. Calls `done` later and at most once,
-   * without an answer if the probe was refused.
+   * without an answer if the probe was refused. A probe `isRoutine` while every connection answers, and then needs no count.
    */
-  probe(connection: Connection, done: (answer?: ProbeAnswer) => void): void
+  probe(connection: Connection, done: (answer?: ProbeAnswer) => void, isRoutine: boolean): void
   /** A counter that changes whenever bytes arrive on the connection. */
   received(connection: Connection): number
   /** The usual round-trip time to the peer in ms, if known. */
@@ -123,18 +127,20 @@ export class ConnectionCheck<Connection> {
     const { clock, failureTimeout } = this.#options
     const askedAt = clock.monotonic()
     this.#schedule(peer, IDLE_INTERVAL * failureTimeout)
+    const isRoutine = peer.connections.values().every((each) => !each.isProbed && Number.isFinite(each.lowestRoundTrip))
     for (const [connection, tracked] of peer.connections) {
       if (tracked.isProbed) continue
       this.#observe(connection, tracked)
       tracked.isProbed = true
-      this.#options.probe(connection, (answer) => {
+      const done = (answer?: ProbeAnswer): void => {
         tracked.isProbed = false
         if (answer === undefined || !peer.connections.has(connection)) return
         tracked.roundTrip = clock.monotonic() - askedAt
         tracked.lowestRoundTrip = Math.min(tracked.lowestRoundTrip, tracked.roundTrip)
         clearDoubt(tracked)
         this.#answered(peer, askedAt, tracked.roundTrip - tracked.lowestRoundTrip, answer)
-      })
+      }
+      this.#options.probe(connection, done, isRoutine)
     }
   }
 
@@ -159,7 +165,8 @@ export class ConnectionCheck<Connection> {
       }
     }
     // Timers can fire up to 1 ms early.
-    this.#schedule(peer, Math.max(0, nextAt + 1 - clock.monotonic()))
+    const delay = Math.max(0, nextAt + 1 - clock.monotonic())
+    this.#schedule(peer, silent.length === 0 ? (clock.align?.(IDLE_INTERVAL * failureTimeout) ?? delay) : delay)
   }
 
   /** `lost` is how many of our connections the peer lacks, and `silent` is how many owe an answer. */

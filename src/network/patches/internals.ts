@@ -12,6 +12,11 @@ export function roundTripOf(connection: Connection): number | undefined {
   return (connection as { muxer?: { roundTrip?: number } }).muxer?.roundTrip
 }
 
+/** Resolves when the peer answers a ping of the built-in Yamux. Undefined for other multiplexers. */
+export function ping(connection: Connection): Promise<object> | undefined {
+  return (connection as { muxer?: { echo?(): Promise<object> } }).muxer?.echo?.()
+}
+
 /** Returns a counter of the bytes that arrive. It counts below Noise, where one message can take seconds to arrive. */
 export function countReceivedBytes(connection: Connection): () => number {
   const { maConn, muxer } = connection as {

@@ -79,6 +79,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   /** Whether data or the answer to a ping was sent since the last keep-alive check. */
   #hasSent = false
   #pings = 0
+  #echo: PromiseWithResolvers<object> | undefined
   #queuedControlFrames = 0
 
   constructor(connection: MessageStream, limits: YamuxLimits, uplink: Uplink) {
@@ -200,6 +201,13 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     this.#hasSent = false
   }
 
+  /** Sends a ping, and resolves at the next answer to any. Stays pending if the session ends first. */
+  echo(): Promise<object> {
+    const { promise } = (this.#echo ??= Promise.withResolvers())
+    this.#ping()
+    return promise
+  }
+
   #ping(): void {
     this.sendControl(FrameType.ping, Flag.syn, 0, this.#nextPing())
   }
@@ -266,6 +274,8 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     } else if ((flags & Flag.ack) !== 0) {
       const roundTrip = this.window.answered(id, now, this.#returnDelay.at(now))
       if (roundTrip === undefined) return
+      this.#echo?.resolve({})
+      this.#echo = undefined
       this.pingTime = Math.min(this.pingTime ?? roundTrip, roundTrip)
       this.#giveTurns()
       // The window may have shrunk below the bytes that no ping follows yet.
