@@ -79,7 +79,9 @@ export class BroadcastChannels {
     for (const [channel, joined] of this.#joined) this.#evaluate(channel, joined, now)
     this.#announce()
     if (this.#joined.size === 0 || this.#timer !== undefined) return
-    this.#timer = this.#c.clock.after(this.#c.limits.settle, () => {
+    const { clock, limits } = this.#c
+    const isSteady = this.#joined.values().every(({ since }) => now - since >= limits.settle)
+    this.#timer = clock.after((isSteady ? clock.align?.(limits.settle) : undefined) ?? limits.settle, () => {
       this.#timer = undefined
       this.review()
     })
