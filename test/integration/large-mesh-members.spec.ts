@@ -43,8 +43,8 @@ function assertViews(mesh: Mesh, { live }: StandIn): void {
 describe('a few whole nodes beside thousands of simulated members', () => {
   it('stay right, and send in proportion to the changes [slow]', async function () {
     this.timeout(600_000)
-    const [crowd, standIn] = await createCrowd({ nodes: NODES, identities: MEMBERS + ROUNDS * CHANGES.length, seed: 1 })
-    await using mesh = crowd
+    await using crowd = await createCrowd({ nodes: NODES, identities: MEMBERS + ROUNDS * CHANGES.length, seed: 1 })
+    const { mesh, standIn } = crowd
     const count = trafficCounter(mesh)
     const served = await Promise.all(mesh.nodes.map(serve))
     const assertAtMost = (what: string, figure: number, limit: number): void => {

@@ -10,9 +10,10 @@ import type { Host } from '../../src/base/ports.ts'
 import type { Node } from '../../src/index.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
 import { isCounted } from '../../src/membership/inbox.ts'
+import { HYPARVIEW_DEFAULTS } from '../../src/overlay/core/hyparview/options.ts'
 import { CHANNELS_KEY, SUBSCRIPTION_PREFIX } from '../../src/pubsub/interest/interest-view.ts'
 import { agentKey } from '../../src/routing/route-sync.ts'
-import { Mesh, type SimulatedNodeOptions } from '../../src/testing/mesh.ts'
+import { Mesh } from '../../src/testing/mesh.ts'
 import { type HostSlot, World, type WorldOptions } from '../../src/testing/world.ts'
 
 /** Every simulated member subscribes to this topic. */
@@ -23,7 +24,8 @@ export const POOL = 'pool'
 const ITEMS_PER_DELTA = 50
 /** The time from the first suspicion of a killed member to the report of its death. */
 const SUSPICION_MS = 2_000
-const RECORD_LIFETIME_MS = 86_400_000
+/** Longer than any simulation. */
+const NEVER_MS = 86_400_000
 const LINK_LIMITS = {
   queueBytes: 2 ** 24,
   window: { frames: 1_024, bytes: 2 ** 22 },
@@ -33,6 +35,12 @@ const LINK_LIMITS = {
   readTimeout: 10_000,
   idleTimeout: 3_600_000
 }
+
+/** Says that the stand-in has no news and wants none. A node would otherwise repeat its digest. */
+const END_OF_EXCHANGE: OverlayMessage[] = [
+  { kind: 'delta', last: true, items: [] },
+  { kind: 'ack', incarnation: 0, version: 0, held: false, last: true }
+]
 
 export type Change = 'join' | 'restart' | 'leave' | 'kill' | 'replace-agent' | 'report-load'
 export const CHANGES: readonly Change[] = ['join', 'join', 'restart', 'leave', 'kill', 'replace-agent', 'report-load']
@@ -56,14 +64,26 @@ interface CrowdOptions extends WorldOptions {
   identities: number
 }
 
-/** Starts whole nodes that know each other, and a stand-in whose members have not joined yet. */
-export async function createCrowd({ nodes, identities, ...conditions }: CrowdOptions): Promise<[Mesh, StandIn]> {
+export interface Crowd extends AsyncDisposable {
+  readonly mesh: Mesh
+  readonly standIn: StandIn
+}
+
+/**
+ * Starts whole nodes that know each other, and a stand-in whose members have not joined yet.
+ *
+ * A free slot in a node's active view would make it dial simulated members. So would a shuffle, which finds that the whole
+ * nodes are an island. The active views are therefore just large enough, and no node shuffles until the crowd is disposed of.
+ */
+export async function createCrowd({ nodes, identities, ...conditions }: CrowdOptions): Promise<Crowd> {
+  const { shuffleInterval } = HYPARVIEW_DEFAULTS
+  Object.assign(HYPARVIEW_DEFAULTS, { shuffleInterval: NEVER_MS })
   const world = new World(conditions)
-  // A node with a free slot in its active view would keep dialling simulated members.
-  const options: SimulatedNodeOptions = { overlay: { type: 'hyparview', activeView: nodes - 1 }, logger: false }
-  const mesh = new Mesh(world, Array(nodes).fill(options), [], {})
+  const overlay = { type: 'hyparview', activeView: nodes - 1 } as const
+  const mesh = new Mesh(world, Array(nodes).fill({ overlay, logger: false }), [], {})
   for (let i = 0; i < nodes; i++) await mesh.restart(i)
   await mesh.run(Promise.all(mesh.nodes.map((node) => node.ready({ peers: nodes - 1 }))))
+  await mesh.advance(10_000)
   const unborn: SimulatedMember[] = []
   for (let i = 0; i < identities; i++) {
     const name = `member-${i}`
@@ -85,7 +105,11 @@ export async function createCrowd({ nodes, identities, ...conditions }: CrowdOpt
   }
   const standIn = new StandIn(await world.place('stand-in'), mesh.nodes[0]!, unborn)
   await mesh.run(standIn.connect())
-  return [mesh, standIn]
+  const dispose = (): Promise<void> => {
+    Object.assign(HYPARVIEW_DEFAULTS, { shuffleInterval })
+    return mesh.stop()
+  }
+  return { mesh, standIn, [Symbol.asyncDispose]: dispose }
 }
 
 /**
@@ -119,6 +143,7 @@ export class StandIn {
         const message = decodeMessage(kind, body)
         if (isCounted(message)) link.consumed(body.byteLength)
         if (message.kind === 'ping') this.#send({ kind: 'pong', seq: message.seq })
+        if (message.kind === 'digest') for (const answer of END_OF_EXCHANGE) this.#send(answer)
       }
     })
   }
@@ -168,7 +193,7 @@ export class StandIn {
     const incarnation = Math.max(now, member.incarnation + 1)
     Object.assign(member, { incarnation, refutation: 0, version: 0 })
     const labels = { name, region: undefined, zone: undefined }
-    const record = { peer, ...labels, addresses: [address], incarnation, expires: now + RECORD_LIFETIME_MS }
+    const record = { peer, ...labels, addresses: [address], incarnation, expires: now + NEVER_MS }
     const signed = await signRecord(record, (bytes) => host.sign(bytes))
     const entries: [string, unknown][] = [
       [OVERLAY_KEY, { type: 'hyparview' }],

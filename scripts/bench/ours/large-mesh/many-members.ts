@@ -18,8 +18,8 @@ const IDLE_MS = 300_000
  * network, and exclude encryption and the Ed25519 check of each record.
  */
 export const manyMembers: Solo = async ({ size, messages }, schedule) => {
-  const [mesh, standIn] = await createCrowd({ nodes: NODES, identities: size + messages })
-  await using _ = mesh
+  await using crowd = await createCrowd({ nodes: NODES, identities: size + messages })
+  const { mesh, standIn } = crowd
   const count = trafficCounter(mesh)
   for (const node of mesh.nodes) await (await node.agent(node.name)).subscribe('news').ready
   const before = await held()
