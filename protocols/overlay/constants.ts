@@ -6,7 +6,6 @@ export const OVERLAY_PROTOCOL = '/phoenix/overlay/1.0.0'
 /** Frame kinds. Never reuse a number. */
 export const KIND = {
   digest: 0x10,
-  summary: 0x11,
   delta: 0x12,
   ack: 0x13,
   ping: 0x14,
@@ -14,17 +13,22 @@ export const KIND = {
   pingRequest: 0x16,
   pingResponse: 0x17,
   heartbeat: 0x18,
-  busyResponse: 0x19
+  busyResponse: 0x19,
+  buckets: 0x1a
 } as const
 
 /** Maximum frame body. A large delta therefore delays a ping by at most one batch. */
 export const MAX_FRAME_BYTES = 64 * 1024
 /** Target frame size, with a margin for estimation errors. */
 export const CHUNK_BYTES = 60 * 1024
-/** Maximum members in a digest. At 80 bytes each they fit one frame. */
-export const MAX_DIGEST_ITEMS = 768
-/** Pinned members that a view holds beyond its size. The largest view and its owner then still fit one digest. */
+/** Live members in a view, apart from its owner and the pinned ones. */
+export const MAX_MEMBERS = 5_000
+/** Pinned members that a view holds beyond its size. */
 export const MAX_PINNED = 255
+/** The parts of a view that are compared by hash. In the largest view, listing a bucket costs about as much as all the hashes. */
+export const BUCKETS = 256
+/** Members in one digest frame. At 80 bytes each they fit. */
+export const MAX_DIGEST_ITEMS = 768
 /** Members in one delta. */
 export const MAX_DELTA_ITEMS = 768
 /** Entries of one member in one delta: the smallest takes 6 bytes. */

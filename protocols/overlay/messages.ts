@@ -2,11 +2,13 @@
 
 import * as f from '../envelope/control/fields.ts'
 import {
+  BUCKETS,
   MAX_DELTA_ENTRIES,
   MAX_DELTA_ITEMS,
   MAX_DIGEST_ITEMS,
   MAX_FOUNDING_ADDRESSES,
   MAX_KEY_BYTES,
+  MAX_LABEL_BYTES,
   MAX_PEER_BYTES,
   MAX_REFUTATION
 } from './constants.ts'
@@ -102,19 +104,30 @@ export type Founding = f.Infer<typeof FOUNDING>
 export const FOUNDING_VALUE = f.lenient(FOUNDING)
 
 export const FRAMES = {
-  /** Lists the sender's versions and requests anything newer. */
+  /** Describes the sender's view, or a part of it, and requests anything newer. */
   digest: f.struct({
     /** Asks for the receiver's digest as well. */
     reply: f.flag,
-    /** True if the list is the sender's whole view. Otherwise only the listed members are requested. */
+    /** It asks for the whole view. Otherwise only the listed members are requested. */
     complete: f.flag,
-    /** True if the sender's view is full and accepts no unlisted members. */
-    closed: f.flag,
+    /** The digest continues in the next frame. */
+    more: f.flag,
+    /** How many further members the sender's view accepts. */
+    room: f.count,
+    /** The sender's labels. If not all members fit, it gets the nearest. */
+    region: f.orNil(f.text(MAX_LABEL_BYTES)),
+    zone: f.orNil(f.text(MAX_LABEL_BYTES)),
+    /** The live members that the sender holds apart from the receiver. Undefined while one of them is unconfirmed. */
+    others: f.orNil(f.count),
+    /** A complete digest lists all members of these buckets, by default of all. It requests nothing of the others. */
+    buckets: f.orNil(f.list(f.integer(0, BUCKETS - 1), BUCKETS)),
+    /** The hash of the sender's view. A receiver with another hash answers with `buckets`. */
+    hash: f.orNil(f.count),
     items: f.array(DIGEST_ITEM, MAX_DIGEST_ITEMS)
   }),
-  /** A hash of the view, which avoids sending a digest when both views agree. */
-  summary: f.struct({ hash: f.count }),
-  /** A summary that also promises another frame, so that the receiver need not ping. */
+  /** The hash of each bucket, or 0 if it is empty. It asks for a digest of those that differ. */
+  buckets: f.struct({ hashes: f.list(f.integer(0, 2 ** 32 - 1), BUCKETS, BUCKETS) }),
+  /** Carries the hash of the view, and promises another frame, so that the receiver need not ping. */
   heartbeat: f.struct({
     hash: f.count,
     /** The time until the next heartbeat, in ms. */

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { BATCH_BYTES, BATCH_FRAMES } from '../../protocols/framing/constants.ts'
+import { MAX_MEMBERS } from '../../protocols/overlay/constants.ts'
 import { flag, MAX_TIMER, whole } from './config-schema.ts'
 import { DEFAULT_WINDOW_BUDGET_BYTES } from './core/flow/adaptive-window.ts'
 import { DEFAULT_MAX_RETRIES } from './core/retry.ts'
@@ -101,7 +102,7 @@ export interface Limits {
   resumeTimeout: number
   /**
    * Maximum peers in the membership view. Agents on other peers are found through the directory. The default and
-   * maximum is 512, which takes about 1 MB.
+   * maximum is 5,000.
    */
   members: number
   /** The largest mesh in which every node connects to every other. Default 50, which makes 1,225 connections. */
@@ -259,7 +260,7 @@ const members = v.strictObject(
     idleTimeout: ms(300_000),
     failureTimeout: ms(5_000),
     resumeTimeout: v.optional(whole('milliseconds', 0, MAX_TIMER), 60_000),
-    members: v.optional(whole('members', 1, 512), 512),
+    members: v.optional(whole('members', 1, MAX_MEMBERS), MAX_MEMBERS),
     fullMesh: count('members', 50, 0),
     agents: count('agents', 30_000),
     subscriptions: count('subscriptions', 10_000),

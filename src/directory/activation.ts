@@ -2,20 +2,22 @@ import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import type { Membership } from '../membership/types.ts'
 
 /**
- * Calls `needed` once, when the DHT directory becomes necessary. While every membership view holds all nodes, names
- * resolve from the view and DHT announcements would only waste dials. A node whose view fills up announces that, and
- * every node that sees the entry starts announcing its names.
+ * Reports when the DHT directory becomes necessary, and when it no longer is. While every membership view holds all
+ * nodes, names resolve from the view and DHT announcements would only waste dials. A node whose view is crowded announces
+ * that, and every node that sees such an entry announces its names.
  */
-export function whenNeeded(membership: Membership, needed: () => void): void {
-  let heard = false
-  let advertised = false
+export function whenNeeded(membership: Membership, changed: (isNeeded: boolean) => void): void {
+  const crowded = new Set<string>()
+  const note = (peer: string, isCrowded: boolean): void => {
+    const wasNeeded = crowded.size > 0
+    if (isCrowded) crowded.add(peer)
+    else crowded.delete(peer)
+    if (crowded.size > 0 !== wasNeeded) changed(!wasNeeded)
+  }
+  membership.onCrowded(() => note(membership.self.peer, membership.crowded))
   membership.subscribe((event) => {
-    if (event.kind === 'member-up' && membership.crowded && !advertised) {
-      advertised = true
-      membership.set(NEED_KEY, {})
-    }
-    if (heard || !(advertised || (event.kind === 'entry' && event.entry.key === NEED_KEY))) return
-    heard = true
-    needed()
+    if (event.kind === 'member-down') note(event.member.record.peer, false)
+    if (event.kind === 'entry' && event.entry.key === NEED_KEY)
+      note(event.member.record.peer, event.entry.value !== undefined)
   })
 }

@@ -152,6 +152,8 @@ export interface Links {
   register(handler: LinkHandler): void
   /** The latest `LinkProgress.movedAt` of the open links with a peer, optionally for one protocol. */
   movedAt(peer: string, protocol?: string): number
+  /** Monotonic time of the last traffic with a peer that was not upkeep. Infinity while such a link is busy. */
+  usedAt(peer: string): number
   /** Whether a link with the peer has a backlog in either direction. */
   isTransferring?(peer: string): boolean
   /** Whether transfers with several peers compete for this node's network link. */

@@ -1,5 +1,5 @@
+import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { SignedRecord } from '../../protocols/overlay/messages.ts'
 import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Bound } from '../base/core/round-trip.ts'
 import { type WaitBounds, withDeadline } from '../base/deadline.ts'
@@ -11,7 +11,7 @@ import { peerOf } from './core/dial-scheduler.ts'
 import type { JoinPlan, MembershipEffect, MembershipInput } from './core/effects.ts'
 import { GRACE_MS } from './core/join/join-state.ts'
 import { MembershipMachine } from './core/machine.ts'
-import { type MembershipOptions, tickInterval, withDefaults } from './core/options.ts'
+import { type MembershipOptions, withDefaults } from './core/options.ts'
 import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
 import { estimateSize } from './core/view/encoded-size.ts'
 import { JoinDiagnostics } from './join-diagnostics.ts'
@@ -20,7 +20,6 @@ import { RecordSigner } from './record-signer.ts'
 import { type Distances, JOIN_TIMEOUT_MS, type Membership, type MembershipInit, type Pinning } from './types.ts'
 import { Waiters } from './waiters.ts'
 
-const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
 const JOIN_ADVICE =
   'Start or connect a node at one of its bootstrap addresses. To found a new mesh, start every listed node, or start one without `bootstrap`.'
@@ -43,6 +42,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   /** Apart from `#waiters`, because an isolated node may have many, and only the join concerns them. */
   readonly #joinWaiters = new Waiters()
   readonly #listeners = new Set<(event: MembershipEvent) => void>()
+  readonly #crowdedListeners: (() => void)[] = []
   readonly #bootstrap: BootstrapSource
   readonly #diagnostics: JoinDiagnostics
   /** When the connection to each member last closed, in monotonic ms. */
@@ -67,7 +67,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   #stoppedAt = 0
   /** The latest change of incarnation. */
   #signing: Promise<void> = Promise.resolve()
-  #ticker: Timer | undefined
+  /** `at` is in monotonic ms. */
+  #ticker: { timer: Timer; at: number } | undefined
   #rejoining: AbortController | undefined
 
   constructor(init: MembershipInit) {
@@ -76,7 +77,6 @@ export class MembershipDriver implements Membership, Pinning, Distances {
       bootstrap = [],
       hasDiscovery = false,
       mayHaveForgotten = false,
-      recordLifetime = RECORD_LIFETIME_MS,
       leaveTimeout = LEAVE_TIMEOUT_MS,
       ...rest
     } = options
@@ -90,7 +90,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
       hasDiscovery,
       mayHaveForgotten
     }
-    this.#signer = new RecordSigner(host, clock, recordLifetime, (signed) => this.#handle({ kind: 'record', signed }))
+    this.#signer = new RecordSigner(host, clock, (signed) => this.#handle({ kind: 'record', signed }))
     const record = { peer: host.peer, ...self, addresses: [], incarnation: Math.floor(clock.now()), expires: 0 }
     this.#machine = new MembershipMachine(record, rest, () => rng.random())
     this.#links = new OverlayLinks(init, this.#machine, this.#options.maxMembers, {
@@ -155,11 +155,6 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   /** Like `distance`, but a bound from the latest samples on the current connection. */
   distanceBound(peer: string, bound: Bound): number | undefined {
     return this.#machine.distance(peer, true, bound)
-  }
-
-  /** The signed record of a member or of this node, as the directory stores it. */
-  signedRecord(peer: string): SignedRecord | undefined {
-    return this.#machine.signedRecord(peer)
   }
 
   set(key: string, value: unknown): number {
@@ -290,6 +285,10 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     return () => this.#listeners.delete(listener)
   }
 
+  onCrowded(listener: () => void): void {
+    this.#crowdedListeners.push(listener)
+  }
+
   /** Signs the local record and starts joining. The host must already be listening. */
   async start(): Promise<void> {
     if (this.#running) return
@@ -307,7 +306,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     if (generation !== this.#generation) return
     this.#started = true
     for (const peer of host.connected()) this.connected(peer)
-    this.#tickAfter(0)
+    // On the system clock, the timers of the whole process wake it together.
+    if (clock.align === undefined) this.#machine.tickOrigin = clock.monotonic()
+    this.#tickAt(clock.monotonic())
   }
 
   /**
@@ -320,7 +321,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#running = false
     this.#generation++
     this.#stoppedAt = this.#init.clock.monotonic()
-    this.#ticker?.cancel()
+    this.#ticker?.timer.cancel()
+    this.#ticker = undefined
     this.#signer.stop()
     this.#rejoining?.abort()
     for (const peer of this.#machine.contacts()) this.#handle({ kind: 'disconnected', peer })
@@ -356,6 +358,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#machine.wallClock = this.#init.clock.now()
     this.#machine.handle(input, this.#init.clock.monotonic(), effects)
     this.#isJoined &&= this.#machine.isJoined
+    const { tickAt } = this.#machine
+    const isMoved = input.kind === 'tick' || (tickAt !== this.#ticker?.at && Number.isFinite(tickAt))
+    if (isMoved && this.#ticker !== undefined) this.#tickAt(tickAt)
     for (const effect of effects) this.#perform(effect)
   }
 
@@ -379,6 +384,10 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         this.#isJoined = this.#machine.isJoined
         this.#joinWaiters.recheck()
         this.#recheckWaiters()
+        break
+      case 'crowded':
+        this.#handle({ kind: 'set', key: NEED_KEY, value: this.crowded ? {} : undefined })
+        for (const listener of this.#crowdedListeners) listener()
         break
       case 'measured':
         this.onMeasured(effect.peer)
@@ -428,20 +437,18 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#waiters.recheck()
   }
 
-  #tickAfter(ms: number): void {
+  #tickAt(at: number): void {
     const { clock } = this.#init
-    const due = clock.monotonic() + ms
-    this.#ticker = clock.after(ms, () => {
-      if (!this.#running) return
-      const interval = tickInterval(this.#options)
-      this.#tickAfter(clock.align?.(interval) ?? interval)
+    const timer = clock.after(Math.max(0, Math.ceil(at - clock.monotonic())), () => {
       this.#signer.refresh()
       const awaited = this.#isJoined ? !this.#waiters.isEmpty : clock.monotonic() < this.#neededUntil
-      this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due), awaited })
+      this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - at), awaited })
       // The machine has seen no stall if the wall clock was set back in between.
       if (this.#isJoined) this.#joinWaiters.recheck()
       this.#recheckWaiters()
     })
+    this.#ticker?.timer.cancel()
+    this.#ticker = { timer, at }
   }
 
   #rejoin(peers: readonly string[]): void {

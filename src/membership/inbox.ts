@@ -114,6 +114,7 @@ export class MembershipInbox {
   }
 
   #unverified(delta: Delta): SignedRecord[] {
+    this.#machine.dropSurplus(delta)
     return delta.items.flatMap(({ record }) =>
       record === undefined || this.#machine.holds(record.record) ? [] : [record]
     )
@@ -126,7 +127,7 @@ export class MembershipInbox {
 }
 
 /** Frame kinds that can be large and therefore consume link credit. */
-export const COUNTED_KINDS: ReadonlySet<number> = new Set([KIND.digest, KIND.delta])
+export const COUNTED_KINDS: ReadonlySet<number> = new Set([KIND.digest, KIND.buckets, KIND.delta])
 
 export function isCounted({ kind }: OverlayMessage): boolean {
   return COUNTED_KINDS.has(KIND[kind])

@@ -103,6 +103,10 @@ export class OverlayLinks implements LinkHandler, Traffic {
     return this.#links.movedAt(peer)
   }
 
+  usedAt(peer: string): number {
+    return this.#links.usedAt(peer)
+  }
+
   get isCrowded(): boolean {
     return this.#links.isCrowded === true
   }

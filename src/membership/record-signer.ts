@@ -2,22 +2,22 @@ import { MAX_ADDRESSES } from '../../protocols/overlay/constants.ts'
 import type { OverlayRecord, SignedRecord } from '../../protocols/overlay/messages.ts'
 import { signRecord } from '../../protocols/overlay/record.ts'
 import { fingerprint } from '../base/core/fingerprint.ts'
-import type { Clock, Host, Timer } from '../base/ports.ts'
+import type { Clock, Host } from '../base/ports.ts'
 
-/** Signs the local member record. Renews it halfway through its lifetime and whenever the addresses change. */
+/** Membership uses the expiry only to order records. A renewal would reach every node, so there is none. */
+const LIFETIME_MS = 3_600_000
+
+/** Signs the local member record, and signs it again whenever the addresses change. */
 export class RecordSigner {
   readonly #host: Host
   readonly #clock: Clock
-  readonly #lifetime: number
   readonly #take: (signed: SignedRecord) => void
-  #timer: Timer | undefined
   #record: OverlayRecord | undefined
   #stopped = false
 
-  constructor(host: Host, clock: Clock, lifetime: number, take: (signed: SignedRecord) => void) {
+  constructor(host: Host, clock: Clock, take: (signed: SignedRecord) => void) {
     this.#host = host
     this.#clock = clock
-    this.#lifetime = lifetime
     this.#take = take
   }
 
@@ -26,17 +26,12 @@ export class RecordSigner {
     this.#stopped = false
     const addresses = this.#host.addresses().slice(0, MAX_ADDRESSES)
     // Digests tell records apart by expiry, so two processes that sign at the same wall-clock time must differ in it.
-    const jitter = fingerprint(`${addresses} ${this.#clock.monotonic()}`) % Math.ceil(this.#lifetime / 1_000)
-    const expires = Math.max(former.expires + 1, Math.floor(this.#clock.now() + this.#lifetime) + jitter)
+    const jitter = fingerprint(`${addresses} ${this.#clock.monotonic()}`) % (LIFETIME_MS / 1_000)
+    const expires = Math.max(former.expires + 1, Math.floor(this.#clock.now() + LIFETIME_MS) + jitter)
     const record = { ...former, addresses, incarnation, expires }
     this.#record = record
     const signed = await signRecord(record, (bytes) => this.#host.sign(bytes))
-    if (this.#stopped) return
-    this.#timer?.cancel()
-    this.#timer = this.#clock.after(this.#lifetime / 2, () => {
-      this.sign(record, incarnation).catch(() => {})
-    })
-    this.#take(signed)
+    if (!this.#stopped) this.#take(signed)
   }
 
   /** Signs again if the set of addresses has changed, for example because a relay was found or lost. */
@@ -50,6 +45,5 @@ export class RecordSigner {
 
   stop(): void {
     this.#stopped = true
-    this.#timer?.cancel()
   }
 }

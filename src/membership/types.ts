@@ -20,8 +20,10 @@ export interface Membership {
    * through a sparse overlay.
    */
   readonly partial: boolean
-  /** True once the view has reached `limits.members`, so the mesh may have more nodes than it lists. */
+  /** The mesh may have more nodes than the view lists. True from reaching `limits.members` until a minute after it has room again. */
   readonly crowded: boolean
+  /** Calls `listener` whenever `crowded` has changed. */
+  onCrowded(listener: () => void): void
   /** Sets a local entry, starts disseminating it and returns its version. */
   set(key: string, value: unknown): number
   delete(key: string): number
@@ -87,8 +89,6 @@ export interface MembershipDriverOptions extends Partial<MembershipOptions> {
   hasDiscovery?: boolean
   /** Set on a node that has a fixed port and no disk. It waits for former peers before it founds a mesh. Default false. */
   mayHaveForgotten?: boolean
-  /** Validity of the signed record in ms. It is renewed halfway through. Default: one hour. */
-  recordLifetime?: number
   /** How long `stop` waits for peers to acknowledge the leave notice, in ms. Default 500. */
   leaveTimeout?: number
 }

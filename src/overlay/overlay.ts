@@ -14,7 +14,7 @@ import { HyParView } from './core/hyparview/hyparview.ts'
 import { HYPARVIEW_FANOUT, type OverlayOptions, type OverlayType } from './core/options.ts'
 import { TICK_MS, type Topology, type TopologyMember } from './core/topology.ts'
 import { attachToTree } from './core/tree.ts'
-import { type Census, censusOf, toTopology } from './member-overlay.ts'
+import { Census } from './member-overlay.ts'
 import { NeighbourManager } from './neighbour-manager.ts'
 import { PlumtreeBroadcast } from './plumtree.ts'
 import type { OverlayComponents } from './types.ts'
@@ -46,9 +46,9 @@ export class OverlayDriver {
   #mixedAt = Number.NEGATIVE_INFINITY
   /** Until this monotonic time, the node waits for links over its existing connections. */
   #joinAt = Number.NEGATIVE_INFINITY
-  /** Derived from the membership view, and dropped when it changes. */
-  #census: Census | undefined
-  #others: TopologyMember[] | undefined
+  #census = new Census([])
+  /** The live members and this node. Dropped when one of them changes. */
+  #listed: TopologyMember[] | undefined
   #announced = ''
   #begun = false
   #reviewing = false
@@ -82,7 +82,7 @@ export class OverlayDriver {
   explain(): Choice<OverlayType> {
     const { membership } = this.#components
     if (this.#options === 'auto') {
-      return this.#choice.explain(membership.crowded ? Number.POSITIVE_INFINITY : 1 + [...membership.members()].length)
+      return this.#choice.explain(membership.crowded ? Number.POSITIVE_INFINITY : this.#census.size.nodes)
     }
     return { chosen: this.type, reason: 'set by the overlay option' }
   }
@@ -95,7 +95,8 @@ export class OverlayDriver {
   /** Call this before membership starts, so that the overlay governs the first connections. */
   start(): void {
     this.#unsubscribe = this.#components.membership.subscribe((event) => this.#onMembership(event))
-    this.#census = this.#others = undefined
+    this.#census = new Census(this.#components.membership.members())
+    this.#listed = undefined
     this.#tick()
     this.#begun = true
   }
@@ -148,10 +149,10 @@ export class OverlayDriver {
   }
 
   #members(): TopologyMember[] {
-    const { membership } = this.#components
-    const { peer, incarnation } = membership.self
-    this.#others ??= Array.from(membership.members(), toTopology)
-    return [{ peer, incarnation, server: this.#serves }, ...this.#others]
+    const { peer, incarnation } = this.#components.membership.self
+    const listed = (this.#listed ??= [{ peer, incarnation, server: false }, ...this.#census.members.values()])
+    listed[0] = { peer, incarnation, server: this.#serves }
+    return listed
   }
 
   get #serves(): boolean {
@@ -172,12 +173,12 @@ export class OverlayDriver {
   #review(): void {
     const { membership, clock, emit } = this.#components
     const now = clock.monotonic()
-    const census = (this.#census ??= censusOf(membership.members()))
+    const census = this.#census
     const size = membership.crowded ? { ...census.size, nodes: Number.POSITIVE_INFINITY } : census.size
     const wanted = this.#options === 'auto' ? { type: this.#choice.choose(size, now) } : this.#options
     if (wanted !== this.#present && !isSame(wanted, this.#present)) this.#change(wanted, now)
     for (const [overlay, peers] of census.peers) {
-      if (overlay === this.type) continue
+      if (overlay === this.type || peers.size === 0) continue
       this.#mixedAt = now
       if (now - this.#changedAt < SETTLE_MS) continue
       for (const peer of peers) {
@@ -249,7 +250,10 @@ export class OverlayDriver {
   }
 
   #onMembership(event: MembershipEvent): void {
-    if (event.kind !== 'entry' || event.entry.key === OVERLAY_KEY) this.#census = this.#others = undefined
+    if (event.kind === 'member-suspect' || (event.kind === 'entry' && event.entry.key !== OVERLAY_KEY)) return
+    this.#listed = undefined
+    if (event.kind === 'member-down') this.#census.delete(event.member.record.peer)
+    else this.#census.set(event.member)
     if (event.kind === 'member-down') {
       const { peer } = event.member.record
       this.#neighbours.handle({ kind: 'unreachable', peer })
@@ -258,8 +262,7 @@ export class OverlayDriver {
     } else if (event.kind === 'member-up') {
       const { peer } = event.member.record
       if (this.#gone.delete(peer)) this.#neighbours.handle({ kind: 'reunited', peer })
-    } else if (event.kind === 'entry' && event.entry.key === OVERLAY_KEY && this.type === 'full-mesh')
-      this.#reviewSoon()
+    } else if (this.type === 'full-mesh') this.#reviewSoon()
   }
 }
 

@@ -43,7 +43,9 @@ describe('attack: fake members announced by one peer [slow]', () => {
     await withHonestTraffic(other, node, async () => {
       for (let sent = 0; sent < 64 && stream.status === 'open'; sent += 8) {
         const items = await Promise.all(Array.from({ length: 8 }, madeUp))
-        const { kind, body } = encodeMessage({ kind: 'delta', last: false, items })
+        // Records that do not fit cost no verification, so the stranger makes room for the next ones.
+        const departures = items.map((item): DeltaItem => ({ ...item, record: undefined, state: 'left' }))
+        const { kind, body } = encodeMessage({ kind: 'delta', last: false, items: [...items, ...departures] })
         if (stream.status === 'open') stream.send(frame(kind | COUNTED, body))
       }
       const refusal = await events.first(

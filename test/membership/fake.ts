@@ -187,6 +187,10 @@ export class FakeHost implements Host, Links {
     return Buffer.from(seal(peer, bytes)).equals(signature)
   }
 
+  usedAt(): number {
+    return Number.NEGATIVE_INFINITY
+  }
+
   movedAt(): number {
     return Number.NEGATIVE_INFINITY
   }

@@ -51,7 +51,7 @@ async function mesh(count: number, conditions: WorldOptions) {
   const world = new World(conditions)
   const labels = Array.from({ length: count }, (_, i) => `m${i}`)
   const first = await settle(world, 'm0', {})
-  const bootstrap = first.membership.signedRecord(first.peer)!.record.addresses
+  const bootstrap = first.membership.self.addresses
   const nodes = [first]
   for (const label of labels.slice(1)) nodes.push(await settle(world, label, { bootstrap }))
   return { world, nodes, bootstrap }

@@ -265,25 +265,22 @@ describe('membership driver', () => {
       code: 'ERR_CONFIG',
       details: { key: 'nonsense' }
     })
-    for (const broken of [{ maxMembers: 0 }, { maxMembers: 513 }, { failureTimeout: 0 }, { dialBackoff: Number.NaN }]) {
+    for (const broken of [{ maxMembers: 0 }, { failureTimeout: 0 }, { dialBackoff: Number.NaN }]) {
       assert.throws(() => network.node('b', broken), { code: 'ERR_CONFIG' })
     }
   })
 
-  it('renews its record halfway through its lifetime, in the same incarnation', async () => {
+  it('keeps its record and its members for longer than the record says, without a renewal', async () => {
     const network = new FakeNetwork(1)
-    const nodes = ['a', 'b'].map((name) => network.node(name, { bootstrap, recordLifetime: 20_000 }))
+    const nodes = ['a', 'b'].map((name) => network.node(name, { bootstrap, failureTimeout: 600_000 }))
     await Promise.all(nodes.map(({ membership }) => membership.start()))
-    await network.clock.advance(3_000)
+    await network.clock.advance(600_000)
     const events: MembershipEvent[] = []
     nodes[1]!.membership.subscribe((event) => events.push(event))
-    const before = nodes[1]!.membership.signedRecord('a')!
-    await network.clock.advance(10_000)
-    const after = nodes[1]!.membership.signedRecord('a')!
-    assert.equal(after.record.incarnation, before.record.incarnation)
-    assert.ok(after.record.expires > before.record.expires)
+    const before = nodes[0]!.membership.self
+    await network.clock.advance(2 * 3_600_000)
+    assert.deepEqual(nodes[1]!.membership.member('a')!.record, before)
     assert.deepEqual(events, [])
-    assert.deepEqual(after, nodes[0]!.membership.signedRecord('a'))
   })
 })
 

@@ -128,7 +128,14 @@ describe('malformed input on delivery streams', () => {
 
   it('resets the stream if a frame evades credit, in every protocol', async () => {
     const { attack, refusals, works } = await victim()
-    const { kind, body } = encodeMessage({ kind: 'digest', reply: false, complete: true, closed: true, items: [] })
+    const { kind, body } = encodeMessage({
+      kind: 'digest',
+      reply: false,
+      complete: true,
+      more: false,
+      room: 0,
+      items: []
+    })
     const free: [protocol: string, kind: number, body: Uint8Array][] = [
       [OVERLAY_PROTOCOL, kind, body],
       [PUBLISH_SUBSCRIBE, FRAME.messages, bytes()],

@@ -190,9 +190,11 @@ export const VECTORS = {
     ...definitionNotes(LITERAL, publication),
     ...FIRST
   ]),
-  digest: overlay({ kind: 'digest', reply: false, complete: true, closed: false, items: [] }, [
-    [1, 'array of 4'],
-    [3, 'reply false, complete true, closed false'],
+  digest: overlay({ kind: 'digest', reply: false, complete: true, more: false, room: 5_000, items: [] }, [
+    [1, 'array of 10'],
+    [3, 'reply false, complete true, more false'],
+    [3, 'room for 5000 members'],
+    [5, 'no region, zone, others, buckets or hash'],
     [1, 'no members known']
   ]),
   delta: overlay(

@@ -57,6 +57,7 @@ class SpreadMembership implements Membership, Pinning {
   readonly self: MemberRecord
   partial = false
   readonly crowded = false
+  readonly onCrowded = (): void => {}
   readonly isJoined = true
   readonly joins = 1
   readonly isWaking = false

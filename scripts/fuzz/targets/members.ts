@@ -37,10 +37,16 @@ const claims: readonly OverlayMessage[] = [
     kind: 'digest',
     reply: true,
     complete: true,
-    closed: false,
+    more: false,
+    room: 4_000,
+    region: 'eu',
+    zone: undefined,
+    others: 1_000,
+    buckets: [3, 255],
+    hash: 2 ** 40,
     items: [{ peer, incarnation, refutation, state: 'alive', expires, version }]
   },
-  { kind: 'summary', hash: 2 ** 40 },
+  { kind: 'buckets', hashes: Array.from({ length: 256 }, (_, i) => i * 2 ** 24) },
   { kind: 'heartbeat', hash: 2 ** 40, next: 2_500 },
   {
     kind: 'delta',

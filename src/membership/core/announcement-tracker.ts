@@ -59,9 +59,9 @@ export class AnnouncementTracker {
     const { known, contacts, now, options, ready, sparse } = this.#view
     if (ready && !this.#joined) return 0
     let version = Number.POSITIVE_INFINITY
-    for (const member of known.values()) {
-      if (!member.isLive) continue
-      const contact = contacts.get(member.peer)
+    for (const peer of (sparse ? contacts : known).keys()) {
+      const [member, contact] = [known.get(peer), contacts.get(peer)]
+      if (!member?.isLive) continue
       if (!sparse && !contact?.received && now - member.since < options.failureTimeout) return 0
       if (contact && !contact.declined && !contact.unresponsive) version = Math.min(version, contact.acked)
     }

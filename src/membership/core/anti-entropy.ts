@@ -1,18 +1,26 @@
-/** Repairs lost membership messages by retransmission and by anti-entropy with a random contact. */
+/** Repairs lost membership messages by retransmission, and by an exchange with a contact whose view has another hash. */
 
+import { withMember } from '../../base/core/fingerprint.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { askFor } from './dissemination.ts'
 import { hashOf } from './exchange.ts'
 import { isTransferring, trackTransfers, wouldDuplicate } from './transfers.ts'
+import type { Contact } from './view/contact.ts'
 import type { MembershipView } from './view/view.ts'
 
 /** The digest retry delay doubles this many times, up to 8 exchange intervals. */
 const MAX_DOUBLINGS = 3
 const SWEEPS_PER_RETENTION = 12
+/** Exchange intervals between repairs while a large mesh keeps changing. */
+const CHURN_REPAIR_INTERVALS = 3
+/** The members that repairs with one contact may list in an exchange interval, on average, if either view is full. */
+const LISTED_PER_INTERVAL = 10
 
 export class AntiEntropy {
   readonly #view: MembershipView
-  #exchangedAt = 0
+  /** Steady ms. */
+  #repairedAt = Number.NEGATIVE_INFINITY
+  /** Monotonic ms. */
   #sweptAt = 0
 
   constructor(view: MembershipView) {
@@ -22,18 +30,48 @@ export class AntiEntropy {
   tick(): void {
     const view = this.#view
     this.#retransmit()
-    if (view.steady - this.#exchangedAt < view.options.exchangeInterval) return
-    // Jitter keeps the members' rounds from synchronising.
-    this.#exchangedAt = view.steady - view.random() * 0.2 * view.options.exchangeInterval
-    if (view.now - this.#sweptAt >= view.options.retention / SWEEPS_PER_RETENTION) {
-      this.#sweptAt = view.now
-      view.sweep()
-    }
-    // Heartbeats carry the hash.
-    if (view.sparse) return
-    const [contact] = view.pick(1, (c) => c.received)
-    if (contact === undefined) return
-    view.sink.push({ kind: 'send', to: [contact.peer], message: { kind: 'summary', hash: hashOf(view) } })
+    if (view.room === 0) view.crowd(view.steady)
+    if (view.live === 0) this.#onAgreement()
+    if (view.now - this.#sweptAt < view.options.retention / SWEEPS_PER_RETENTION) return
+    this.#sweptAt = view.now
+    view.sweep()
+  }
+
+  /** Handles the hash in a contact's heartbeat. While updates are in flight, hashes differ although nothing was lost. */
+  compare(contact: Contact, hash: number): void {
+    const view = this.#view
+    const { steady, options, sparse, changedAt } = view
+    const intervals = steady - changedAt < options.exchangeInterval ? CHURN_REPAIR_INTERVALS : 1
+    if (sparse && steady - this.#repairedAt < intervals * options.exchangeInterval) return
+    if (hash === hashOf(view)) this.#onAgreement()
+    else if (wouldDuplicate(view, contact)) return
+    else if (view.room === 0 || contact.isFull) this.#repairPartly(contact, withMember(hash, view.room))
+    else this.#repair(contact, true)
+  }
+
+  #repair(contact: Contact, reply: boolean): void {
+    this.#repairedAt = this.#view.steady
+    askFor(this.#view, contact, reply)
+  }
+
+  /**
+   * A full view holds other members than its contacts, so their hashes never agree. A node therefore asks only after
+   * the contact's view or its own room has changed, or about a suspect. It waits in proportion to its last repair.
+   */
+  #repairPartly(contact: Contact, sum: number): void {
+    const { steady, options, doubted } = this.#view
+    const wait = Math.min(options.retention, (contact.listed / LISTED_PER_INTERVAL) * options.exchangeInterval)
+    if ((sum === contact.repairedSum && doubted.size === 0) || steady - contact.askedAt < wait) return
+    contact.repairedSum = sum
+    this.#repair(contact, false)
+  }
+
+  /** A view that has had room for the retention period and equals a contact's has received every member again. */
+  #onAgreement(): void {
+    const view = this.#view
+    if (!view.partial || view.room === 0 || view.steady - view.fullAt < view.options.retention) return
+    view.partial = false
+    view.sink.push({ kind: 'crowded' })
   }
 
   /** Resends unacknowledged changes and unanswered digests. */
@@ -49,7 +87,7 @@ export class AntiEntropy {
       if (isAwaited && contact.exchanged && view.steady - contact.askedAt >= wait) askFor(view, contact, false)
       const isUnanswered = !contact.exchanged && view.steady - contact.askedAt >= backoff(wait, contact.askedAgain)
       if (isUnanswered && !wouldDuplicate(view, contact)) {
-        // Back off: each digest lists every member, and would add load to a peer that is already slow.
+        // Back off, because each digest adds load to a peer that is already slow.
         contact.askedAgain = Math.min(contact.askedAgain + 1, MAX_DOUBLINGS)
         askFor(view, contact, true)
       }

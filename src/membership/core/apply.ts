@@ -103,7 +103,7 @@ function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry
   const { log } = member
   const { maxEntries, maxEntryBytes } = view.options
   if (entry.value !== undefined && !log.fits(entry, maxEntries, maxEntryBytes)) {
-    view.partial = true
+    view.crowd(Number.POSITIVE_INFINITY)
     // The new value does not fit, but the old one is stale and must go.
     const known = log.live.get(entry.key)
     if (known !== undefined && known.version < entry.version) applyEntry(view, member, { ...entry, value: undefined })
@@ -133,5 +133,5 @@ function ask(view: MembershipView, member: MemberEntry, from: string): void {
   const contact = view.contacts.get(from)
   if (contact !== undefined && wouldDuplicate(view, contact)) return
   member.askedAt = view.steady
-  view.sink.push({ kind: 'send', to: [from], message: digestAbout(view, member) })
+  view.sink.push({ kind: 'send', to: [from], message: digestAbout(view, from, [member]) })
 }

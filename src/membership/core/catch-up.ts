@@ -2,7 +2,6 @@
 
 import type { Digest } from '../../../protocols/overlay/messages.ts'
 import { GRACE_TIMEOUTS } from './slowness.ts'
-import { isLive } from './view/claim.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -41,12 +40,11 @@ export class CatchUp {
     }
   }
 
-  onDigest(from: string, { complete, closed, items }: Digest): void {
+  onDigest(from: string, { room, others }: Digest): void {
     const view = this.#view
-    if (!this.#isActive || !complete || closed || view.contacts.get(from)?.freshness === 'stale') return
-    const others = items.filter(({ peer, state }) => isLive(state) && peer !== from && peer !== view.own.peer)
+    if (!this.#isActive || room === 0 || others === undefined || view.contacts.get(from)?.freshness === 'stale') return
     // A peer that knows no other member may be joining. A full mesh dials every member, and so finds out by itself.
-    if (others.length === 0 ? !view.sparse : others.every(({ expires }) => expires > 0)) this.#advisedAt ??= view.steady
+    if (others > 0 || !view.sparse) this.#advisedAt ??= view.steady
   }
 
   tick(): void {

@@ -6,6 +6,7 @@ import { PartitionProbes } from './failures/partition-probes.ts'
 import { isOwnAddress } from './join/bootstrap-list.ts'
 import type { JoinState } from './join/join-state.ts'
 import { watch } from './liveness.ts'
+import { BUSY_LAG_MS } from './options.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -19,13 +20,11 @@ const MAX_BOOTSTRAP = 16
 const SECOND_DIALER_DELAY = 8
 const DEAD_MEMBER_DELAY = 20
 /**
- * Average bootstrap intervals between probe dials to unconnected members: while the view contains a dead member, and
+ * Average bootstrap intervals between probe dials to unconnected members: while a former contact is dead, and
  * otherwise. Each dial costs both sides a handshake.
  */
 const PROBE_INTERVALS = 2
 const IDLE_PROBE_INTERVALS = 30
-/** Event-loop lag above which dials run one at a time. About the CPU time of two handshakes. */
-const BUSY_LAG_MS = 40
 /** Connections that a node keeps while it postpones the full mesh. They carry gossip and failure detection. */
 const SURGE_CONTACTS = 3
 /**
@@ -56,6 +55,8 @@ export class DialScheduler {
   readonly #attempts = new Map<string, Attempt>()
   /** The PeerId found at each bootstrap address. */
   readonly #reached = new BoundedMap<string, string>(MAX_REMEMBERED)
+  /** The bootstrap addresses whose latest dial has failed. */
+  readonly #unreached = new BoundedSet<string>(MAX_REMEMBERED)
   /** Previously connected peers, most recent last. */
   readonly #remembered = new BoundedSet<string>(MAX_REMEMBERED)
   readonly #partitionProbes: PartitionProbes
@@ -121,7 +122,10 @@ export class DialScheduler {
   bootstrap(addresses: readonly string[]): void {
     const view = this.#view
     this.#addresses = addresses
+    // A full view cannot tell whether a bootstrap peer is in its mesh, so it treats that dial as a probe.
+    const skips = view.sparse && view.room === 0 && !this.#isSeeking && !this.#isProbeDue(1)
     const open = addresses.filter((address) => {
+      if (skips && !this.#unreached.has(address)) return false
       if (isOwnAddress(address, view.own.record.addresses)) return false
       const peer = this.#peerAt(address)
       if (peer === undefined) return true
@@ -146,6 +150,8 @@ export class DialScheduler {
 
   dialled(target: string, reached: string | undefined): void {
     this.#first?.delete(target)
+    if (reached !== undefined) this.#unreached.delete(target)
+    else if (this.#addresses.includes(target)) this.#unreached.add(target)
     this.#partitionProbes.dialled(target, reached !== undefined)
     const attempt = this.#attempts.get(target)
     if (attempt === undefined || !attempt.inFlight) return
@@ -251,23 +257,30 @@ export class DialScheduler {
   /**
    * In a sparse overlay, no node notices a member that dies together with all its neighbours. Each node therefore dials
    * one random member per interval, as a SWIM probe. Each member is probed about once per interval at any mesh size.
-   * Some of the dead neighbours would be noticed, so the interval is long while no death is known.
+   * The deaths of those neighbours are noticed, so only the nodes that have lost a contact use a short interval.
    */
   #probeRandomMember(): void {
-    const { sparse, steady, known, live, contacts, options, random } = this.#view
+    const { sparse, steady, known, contacts, options, random } = this.#view
     if (!sparse) return
     this.#probedAt ??= steady
     if (steady - this.#probedAt < PROBE_INTERVALS * options.bootstrapInterval * this.#jitter) return
     // The interval goes on when a probe is skipped, or all nodes would dial at the moment they learn of a death.
     this.#probedAt = steady
     this.#jitter = 0.75 + 0.5 * random()
-    const knowsDeath = known.size > live && known.values().some(({ state }) => state === 'dead')
-    if (!knowsDeath && random() >= PROBE_INTERVALS / IDLE_PROBE_INTERVALS) return
+    if (!this.#isProbeDue(PROBE_INTERVALS)) return
     // A full view takes no news of other members, so only a dial shows that a partition has healed.
-    const isProbed = (member: MemberEntry): boolean => member.isLive || (this.#view.closed && member.state === 'dead')
+    const isProbed = (member: MemberEntry): boolean =>
+      member.isLive || (this.#view.room === 0 && member.state === 'dead')
     const others = [...known.values()].filter((member) => isProbed(member) && !contacts.has(member.peer))
     const chosen = others[Math.floor(random() * others.length)]
     if (chosen !== undefined) this.#dial(chosen.peer, this.#attempt(chosen.peer, 0), this.#dials)
+  }
+
+  /** The caller asks once in that many bootstrap intervals. */
+  #isProbeDue(intervals: number): boolean {
+    const { known, random } = this.#view
+    const hasLostContact = Iterator.from(this.#remembered).some((peer) => known.get(peer)?.state === 'dead')
+    return hasLostContact || random() < intervals / IDLE_PROBE_INTERVALS
   }
 
   /**

@@ -1,9 +1,9 @@
-/** Disseminates membership updates, and handles summaries, digests, deltas and acks. */
+/** Disseminates membership updates, and handles digests, deltas and acks. */
 
 import type { Ack, Delta, Digest, OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
-import { answer, digestOf, hashOf, isAnsweredInFull } from './exchange.ts'
+import { answer, bucketHashes, digestAbout, digestOf, digestsOfBuckets, hashOf, isAnsweredInFull } from './exchange.ts'
 import { recordDelay } from './slowness.ts'
 import { wouldDuplicate } from './transfers.ts'
 import type { Contact } from './view/contact.ts'
@@ -11,8 +11,8 @@ import type { MembershipView } from './view/view.ts'
 
 /** Forwarding rounds that may follow each other at once. The sustained rate is one per exchange interval. */
 const FORWARD_BURST = 6
-/** Exchange intervals between repairs while a large mesh keeps changing. */
-const CHURN_REPAIR_INTERVALS = 3
+/** Digests may overlap, and a peer must not get a listing for every frame of hashes that it sends. */
+const MAX_AWAITED_BUCKETS = 2
 
 /** Runs at the end of an iteration. Sends local changes to every contact and forwards received updates to a few. */
 export function disseminate(view: MembershipView): void {
@@ -97,19 +97,26 @@ function sendAll(view: MembershipView, contacts: readonly Contact[], messages: r
   for (const message of messages) view.sink.push({ kind: 'send', to, message })
 }
 
+/**
+ * Asks for what this node lacks. In a sparse overlay most connections are opened for a call or a probe, so a new contact
+ * that is a member is asked only about itself. Its heartbeats show whether it has more.
+ */
 export function askFor(view: MembershipView, contact: Contact, reply: boolean): void {
+  const { peer, received } = contact
+  const isBrief = view.sparse && !received && view.unconfirmed.size === 0 && view.known.get(peer)?.isLive === true
+  const digest = isBrief ? { ...digestAbout(view, peer), reply } : digestOf(view, peer, reply)
   contact.askedAt = view.steady
-  view.sink.push({ kind: 'send', to: [contact.peer], message: digestOf(view, reply) })
+  if (digest.hash !== undefined) contact.awaitedBuckets = Math.min(contact.awaitedBuckets + 1, MAX_AWAITED_BUCKETS)
+  sendAll(view, [contact], [digest])
 }
 
-/** While updates are in flight, hashes differ although nothing was lost. Each digest lists the whole mesh. */
-export function onSummary(view: MembershipView, contact: Contact, hash: number): void {
-  const { steady, options, sparse, changedAt, repairedAt } = view
-  const intervals = steady - changedAt < options.exchangeInterval ? CHURN_REPAIR_INTERVALS : 1
-  if (sparse && steady - repairedAt < intervals * options.exchangeInterval) return
-  if (hash === hashOf(view) || wouldDuplicate(view, contact)) return
-  view.repairedAt = steady
-  askFor(view, contact, true)
+export function onBuckets(view: MembershipView, contact: Contact, hashes: readonly number[]): void {
+  if (contact.awaitedBuckets === 0) return
+  contact.awaitedBuckets--
+  const digests = digestsOfBuckets(view, contact.peer, hashes)
+  contact.askedAt = view.steady
+  contact.listed = digests.reduce((sum, { items }) => sum + items.length, 0)
+  sendAll(view, [contact], digests)
 }
 
 export function onDigest(view: MembershipView, contact: Contact, digest: Digest, isJoined: boolean): void {
@@ -121,20 +128,32 @@ export function onDigest(view: MembershipView, contact: Contact, digest: Digest,
   if (!isSending || contact.inFlight === undefined) contact.inFlight = new Set()
   // Our own changes are pushed, so they are part of the backlog too.
   if (isSending && contact.synced && !contact.declined) contact.inFlight.add(view.own.peer)
-  if (digest.complete || aboutUs !== undefined) {
-    contact.declined = aboutUs === undefined && digest.closed
-    contact.acked = aboutUs === undefined ? 0 : ackedVersion(view, aboutUs)
-    contact.synced = true
-    if (!contact.inFlight.has(view.own.peer)) sentOwn(view, contact)
-    view.sink.push({ kind: 'progress' })
-  }
-  const deltas = answer(view, digest, contact.inFlight)
-  if (isAnsweredInFull(view, digest, contact.peer)) {
-    deltas.at(-1)!.standing = isJoined ? 'joined' : 'joining'
+  contact.isFull = digest.room === 0
+  contact.declined = aboutUs === undefined && contact.isFull
+  contact.acked = aboutUs === undefined ? 0 : ackedVersion(view, aboutUs)
+  contact.synced = true
+  if (!contact.inFlight.has(view.own.peer)) sentOwn(view, contact)
+  view.sink.push({ kind: 'progress' })
+  // A node that knows no third member has nothing to send beyond the listed ones.
+  const hasOthers = view.known.size > Number(view.known.has(contact.peer))
+  const differs = digest.hash !== undefined && digest.hash !== hashOf(view) && hasOthers
+  const deltas = answer(view, digest, contact.inFlight, !differs && !digest.more)
+  if (digest.complete) settleStanding(view, contact, digest, isJoined)
+  const last = deltas.at(-1)
+  if (digest.complete && last?.last && contact.standing !== undefined) {
+    last.standing = contact.standing
     contact.wasToldJoining = !isJoined
   }
-  sendAll(view, [contact], deltas)
+  sendAll(view, [contact], differs ? [...deltas, { kind: 'buckets', hashes: bucketHashes(view) }] : deltas)
   if (digest.reply && !wouldDuplicate(view, contact)) askFor(view, contact, false)
+}
+
+/** A digest of buckets continues an earlier one, so its answer has a standing only if every step had the same. */
+function settleStanding(view: MembershipView, contact: Contact, digest: Digest, isJoined: boolean): void {
+  const standing = isJoined ? 'joined' : 'joining'
+  const isFirst = digest.buckets === undefined || digest.hash !== undefined
+  const holds = (isFirst || contact.standing === standing) && isAnsweredInFull(view, digest, contact.peer)
+  contact.standing = holds ? standing : undefined
 }
 
 export function onDelta(view: MembershipView, contact: Contact, delta: Delta): void {
@@ -152,7 +171,7 @@ export function onDelta(view: MembershipView, contact: Contact, delta: Delta): v
     kind: 'ack',
     incarnation: member?.incarnation ?? 0,
     version: member?.version ?? 0,
-    held: member !== undefined || !view.closed,
+    held: member !== undefined || view.room > 0,
     last: delta.last
   }
   view.sink.push({ kind: 'send', to: [contact.peer], message })

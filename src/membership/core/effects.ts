@@ -16,7 +16,7 @@ export interface JoinPlan {
 export type MembershipInput =
   /** Precedes the first record. */
   | { kind: 'plan'; plan: JoinPlan }
-  /** The local record was signed: at start, on renewal or for a new incarnation. */
+  /** The local record was signed: at start, for new addresses or for a new incarnation. */
   | { kind: 'record'; signed: SignedRecord }
   /**
    * `lag` is how late the timer fired, in ms. It does not count as silence of any peer. `awaited` means that a caller
@@ -71,5 +71,7 @@ export type MembershipEffect =
   | { kind: 'progress' }
   /** The node has joined the mesh. It follows the events about the view that it joined with. */
   | { kind: 'joined' }
+  /** The view has become partial, or whole again. */
+  | { kind: 'crowded' }
   /** The round trip to the peer has been sampled. */
   | { kind: 'measured'; peer: string }

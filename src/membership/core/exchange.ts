@@ -1,23 +1,54 @@
-/** Scuttlebutt reconciliation: builds view digests and hashes, and computes the deltas that a peer lacks. */
+/** Scuttlebutt reconciliation: builds the digests of a view, and computes the deltas that a peer lacks. */
 
-import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
+import { BUCKETS, MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, Digest, DigestItem } from '../../../protocols/overlay/messages.ts'
 import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
+import { tierOf } from '../../base/core/locality.ts'
 import { type Part, toDeltas } from './chunks.ts'
 import { isLive, outranks, rankOf } from './view/claim.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
-/** A digest of the whole view. Live members come first, so only dead ones are cut off at the frame limit. */
-export function digestOf(view: MembershipView, reply: boolean): Digest {
-  const members = [...view.known.values()].sort((a, b) => Number(b.isLive) - Number(a.isLive))
-  const items = [view.own, ...members].slice(0, MAX_DIGEST_ITEMS).map(toItem)
-  return { kind: 'digest', reply, complete: true, closed: view.closed, items }
+/** A view of up to this size is listed at once. That costs about as much as its bucket hashes, and saves a round trip. */
+const LISTED_MEMBERS = 16
+
+/** Asks `peer` for the whole view. A large view sends only its hash at first. */
+export function digestOf(view: MembershipView, peer: string, reply: boolean): Digest {
+  if (view.known.size > LISTED_MEMBERS) return { ...digestAbout(view, peer), reply, complete: true, hash: hashOf(view) }
+  return { ...digestAbout(view, peer, view.known.values()), reply, complete: true, buckets: undefined }
 }
 
-/** A digest that asks about one member, after a gap in its versions. */
-export function digestAbout(view: MembershipView, member: MemberEntry): Digest {
-  return { kind: 'digest', reply: false, complete: false, closed: view.closed, items: [toItem(member)] }
+/** Asks `peer` about itself, this node and `members`. */
+export function digestAbout(view: MembershipView, peer: string, members: Iterable<MemberEntry> = []): Digest {
+  const { own, known, live, room, unconfirmed } = view
+  const receiver = known.get(peer)
+  const items = [...new Set([own, receiver ?? own, ...members])].map(toItem)
+  const isCurrent = unconfirmed.size === (receiver?.isConfirmed === false ? 1 : 0)
+  const others = isCurrent ? live - (receiver?.isLive ? 1 : 0) : undefined
+  const sender = { room, region: own.record.region, zone: own.record.zone, others }
+  return { kind: 'digest', reply: false, complete: false, more: false, ...sender, buckets: [], hash: undefined, items }
+}
+
+/**
+ * Lists the buckets whose hash differs at `peer`, which has nothing to send for those that are empty there. A frame holds
+ * whole buckets, so each is answered by itself.
+ */
+export function digestsOfBuckets(view: MembershipView, peer: string, theirs: readonly number[]): Digest[] {
+  const members = Map.groupBy(view.known.values(), ({ bucket }) => bucket)
+  const frames = [{ buckets: [] as number[], listed: [] as MemberEntry[] }]
+  for (const [bucket, hash] of bucketHashes(view).entries()) {
+    if (theirs[bucket] === 0 || theirs[bucket] === hash) continue
+    const listed = members.get(bucket)?.slice(0, MAX_DIGEST_ITEMS - 2) ?? []
+    if (frames.at(-1)!.listed.length + listed.length > MAX_DIGEST_ITEMS - 2) frames.push({ buckets: [], listed: [] })
+    frames.at(-1)!.buckets.push(bucket)
+    frames.at(-1)!.listed.push(...listed)
+  }
+  return frames.map(({ buckets, listed }, i) => ({
+    ...digestAbout(view, peer, listed),
+    complete: true,
+    buckets,
+    more: i < frames.length - 1
+  }))
 }
 
 function toItem(member: MemberEntry): DigestItem {
@@ -27,18 +58,17 @@ function toItem(member: MemberEntry): DigestItem {
 
 /**
  * Returns what the digest's sender lacks, except for the members in `inFlight`, and adds those that it returns whole.
- * There is always at least one delta, because the sender awaits an answer.
+ * If `isLast`, there is at least one delta, because the sender awaits an answer.
  */
-export function answer(view: MembershipView, digest: Digest, inFlight: Set<string> = new Set()): Delta[] {
-  const theirs = new Map(digest.items.map((item) => [item.peer, item]))
-  const parts = [...lacking(view, digest, theirs)].filter(({ member }) => !inFlight.has(member.peer))
+export function answer(view: MembershipView, digest: Digest, inFlight: Set<string>, isLast: boolean): Delta[] {
+  const parts = [...lacking(view, digest)].filter(({ member }) => !inFlight.has(member.peer))
   for (const { member, after } of parts) if (after !== undefined) inFlight.add(member.peer)
-  return toDeltas(parts, true)
+  return toDeltas(parts, isLast)
 }
 
 /** Whether the answer gives the digest's sender every live member. One that it holds dead has to refute that first. */
 export function isAnsweredInFull(view: MembershipView, digest: Digest, from: string): boolean {
-  if (!digest.complete || view.leaving || view.unconfirmed.values().some(({ peer }) => peer !== from)) return false
+  if (view.leaving || view.unconfirmed.values().some(({ peer }) => peer !== from)) return false
   return digest.items.every((item) => {
     if (isLive(item.state)) return true
     const member = item.peer === view.own.peer ? view.own : view.known.get(item.peer)
@@ -46,30 +76,36 @@ export function isAnsweredInFull(view: MembershipView, digest: Digest, from: str
   })
 }
 
-function* lacking(view: MembershipView, digest: Digest, theirs: ReadonlyMap<string, DigestItem>): Generator<Part> {
-  const own = compare(view.own, theirs.get(view.own.peer), digest, true)
-  if (own !== undefined) yield own
-  // Pinned members can enlarge the view, but the peer's rate limit allows for one view of the ordinary size.
-  let introductions = view.options.maxMembers
-  for (const member of view.known.values()) {
-    if (!member.isConfirmed) continue
-    const item = theirs.get(member.peer)
-    const part = compare(member, item, digest, false)
-    if (part !== undefined && (item !== undefined || introductions-- > 0)) yield part
+function* lacking(view: MembershipView, digest: Digest): Generator<Part> {
+  const { complete, buckets, room, region, zone, items } = digest
+  const { own, known } = view
+  const listed = new Map(items.map((item) => [item.peer, item]))
+  // A peer with a full view gets only our record. If it evicts a member in our favour, it asks for the rest.
+  if (!listed.has(own.peer) && own.isLive) yield { ...wholeOf(own), after: room > 0 ? 0 : undefined }
+  for (const [peer, item] of listed) {
+    const member = peer === own.peer ? own : known.get(peer)
+    const part = member?.isConfirmed ? compare(member, item) : undefined
+    if (part !== undefined) yield part
   }
+  if (!complete || room === 0 || buckets?.length === 0) return
+  const requested = buckets && new Set(buckets)
+  // Do not send a dead member to a peer that does not list it, or it could never be forgotten.
+  const unlisted = [...known.values()].filter(
+    ({ isLive, isConfirmed, peer, bucket }) =>
+      isLive && isConfirmed && !listed.has(peer) && requested?.has(bucket) !== false
+  )
+  const sender = { peer: '', region, zone }
+  if (unlisted.length > room) unlisted.sort((a, b) => tierOf(sender, a.record) - tierOf(sender, b.record))
+  yield* unlisted.slice(0, room).map(wholeOf)
 }
 
-function compare(member: MemberEntry, item: DigestItem | undefined, digest: Digest, own: boolean): Part | undefined {
-  const whole: Part = { member, record: true, after: member.isLive ? 0 : undefined, accuser: undefined }
-  if (item === undefined) {
-    // Do not send a dead member to a peer that does not list it, or it could never be forgotten.
-    if (!digest.complete || !member.isLive) return undefined
-    // A peer with a full view gets only our record. If it evicts a member in our favour, it asks for the rest.
-    if (digest.closed) return own ? { ...whole, after: undefined } : undefined
-    return whole
-  }
+function wholeOf(member: MemberEntry): Part {
+  return { member, record: true, after: member.isLive ? 0 : undefined, accuser: undefined }
+}
+
+function compare(member: MemberEntry, item: DigestItem): Part | undefined {
   if (item.incarnation > member.incarnation) return undefined
-  if (item.incarnation < member.incarnation) return whole
+  if (item.incarnation < member.incarnation) return wholeOf(member)
   const theirsIsGone = !isLive(item.state) && !outranks(member, item)
   const part: Part = {
     member,
@@ -90,6 +126,16 @@ export function hashOf(view: MembershipView): number {
   for (const member of view.known.values()) if (member.isLive) sum = withMember(sum, hashMember(member))
   view.hash = sum
   return sum
+}
+
+/** A bucket that has only dead members is not empty, because a peer that holds them alive has to ask about them. */
+export function bucketHashes(view: MembershipView): number[] {
+  const hashes = new Array<number>(BUCKETS).fill(0)
+  for (const member of [view.own, ...view.known.values()]) {
+    const hash = member.isLive ? 2 * (hashMember(member) % 2 ** 31) : 0
+    hashes[member.bucket] = ((hashes[member.bucket] || 1) + hash) % 2 ** 32
+  }
+  return hashes
 }
 
 function hashMember(member: MemberEntry): number {

@@ -1,4 +1,4 @@
-import type { OverlayMessage, OverlayRecord, SignedRecord } from '../../../protocols/overlay/messages.ts'
+import type { Delta, OverlayMessage, OverlayRecord, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import type { Bound } from '../../base/core/round-trip.ts'
 import { announce, leave } from './announce.ts'
@@ -6,7 +6,7 @@ import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
 import { CatchUp, confirmMember } from './catch-up.ts'
 import { DialScheduler } from './dial-scheduler.ts'
-import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
+import { askFor, disseminate, onAck, onBuckets, onDelta, onDigest } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
 import type { MembershipEffect, MembershipInput } from './effects.ts'
 import { FailureDetector } from './failures/failure-detector.ts'
@@ -16,6 +16,7 @@ import { JoinState } from './join/join-state.ts'
 import { hasDirectContact, met, watch } from './liveness.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
 import { isSlow } from './slowness.ts'
+import { Ticks } from './ticks.ts'
 import { wouldDuplicate } from './transfers.ts'
 import type { Member, Traffic } from './types.ts'
 import { MembershipView } from './view/view.ts'
@@ -40,7 +41,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   readonly #dialer: DialScheduler
   readonly #join: JoinState
   readonly announced: AnnouncementTracker
-  readonly #tickInterval: number
+  readonly #ticks: Ticks
   /** How far steady time is behind monotonic time, in ms. */
   #lag = 0
   /** Monotonic ms of the last tick. */
@@ -56,8 +57,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#join = new JoinState(this.#view)
     this.#dialer = new DialScheduler(this.#view, this.#join)
     this.announced = new AnnouncementTracker(this.#view, this.#dialer)
-    this.#tickInterval = tickInterval(this.#view.options)
-    this.#health = new LocalHealth(this.#tickInterval)
+    this.#ticks = new Ticks(this.#view)
+    this.#health = new LocalHealth(tickInterval(this.#view.options))
   }
 
   handle(input: MembershipInput, now: number, sink: Sink<MembershipEffect>): void {
@@ -72,7 +73,9 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
       this.#tickedAt = now
     }
     view.now = now
-    view.steady = Math.max(view.steady, now - this.#lag - this.#overdue(now))
+    // After a stall, a frame may be read before any timer fires. Peers whose frames are still queued must not appear silent.
+    const overdue = input.kind === 'tick' ? 0 : Math.max(0, now - this.#ticks.dueAt)
+    view.steady = Math.max(view.steady, now - this.#lag - overdue)
     view.sink = sink
     if (view.ready && gap > view.options.failureTimeout) {
       this.#catchUp.begin(gap)
@@ -141,6 +144,17 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#join.checkPeers()
     // After a successful dial, the peer becomes a contact only with the next input.
     if (input.kind !== 'dialled' || input.reached === undefined) this.announced.checkJoined()
+    if (input.kind !== 'heard') this.#ticks.plan(input, this.#heartbeats.dueAt, this.#join.isCurrent)
+  }
+
+  /** When the next `tick` input is due, in monotonic ms. Any input may move it. */
+  get tickAt(): number {
+    return this.#ticks.dueAt
+  }
+
+  /** Nodes with the same origin tick together. Default 0. */
+  set tickOrigin(ms: number) {
+    this.#view.tickOrigin = ms
   }
 
   set traffic(traffic: Traffic) {
@@ -174,7 +188,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return this.#view.partial || this.#view.sparse
   }
 
-  /** True if the view has ever been full. */
+  /** True if the view is full, or has been and has not caught up since. */
   get crowded(): boolean {
     return this.#view.partial
   }
@@ -200,16 +214,20 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return known.record.expires >= record.expires
   }
 
+  /** Removes the records that the view has no room for, so that they cost no verification. */
+  dropSurplus({ items }: Delta): void {
+    const view = this.#view
+    let { room } = view
+    for (const item of items) {
+      const { peer, record } = item
+      if (record === undefined || peer === view.own.peer || view.known.has(peer) || view.pinned.has(peer)) continue
+      if (room-- <= 0 && view.displacedBy(record) === undefined) item.record = undefined
+    }
+  }
+
   /** The connected peers, including those that are not members yet. */
   contacts(): string[] {
     return [...this.#view.contacts.keys()]
-  }
-
-  /** The signed record of a member or of this node, if there is one. */
-  signedRecord(peer: string): SignedRecord | undefined {
-    const { own, known } = this.#view
-    const member = peer === own.peer ? own : known.get(peer)
-    return member === undefined || member.signed.blob.byteLength === 0 ? undefined : member.signed
   }
 
   isPinned(peer: string): boolean {
@@ -244,14 +262,6 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return distanceTo(this.#view, peer, bound)
   }
 
-  /**
-   * How late the next tick already is, in ms. After a stall, a frame may be read before any timer fires. Without this
-   * correction, peers whose frames are still queued would appear silent for the whole stall.
-   */
-  #overdue(now: number): number {
-    return Math.max(0, now - this.#tickedAt - this.#tickInterval)
-  }
-
   #takeRecord(signed: SignedRecord): void {
     const view = this.#view
     const newIncarnation = signed.record.incarnation !== view.own.incarnation
@@ -278,7 +288,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     if (!view.ready || view.leaving) return
     this.#detector.tick(lag)
     this.#catchUp.tick()
-    this.#heartbeats.tick()
+    this.#heartbeats.tick(lag)
     this.#repair.tick()
     this.#join.tick()
     this.#dialer.tick(lag, awaited)
@@ -343,14 +353,12 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         this.#catchUp.onDigest(from, message)
         onDigest(view, contact, message, this.#join.isJoined)
         break
-      case 'summary':
-        // The peer is in a full mesh, where it sends no heartbeats.
-        contact.heartbeatDue = Number.POSITIVE_INFINITY
-        onSummary(view, contact, message.hash)
+      case 'buckets':
+        onBuckets(view, contact, message.hashes)
         break
       case 'heartbeat':
         expectHeartbeat(view, contact, message.next)
-        onSummary(view, contact, message.hash)
+        this.#repair.compare(contact, message.hash)
         break
       case 'delta':
         onDelta(view, contact, message)

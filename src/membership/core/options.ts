@@ -1,4 +1,5 @@
 import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_MEMBERS } from '../../../protocols/overlay/constants.ts'
 
 /** Membership options. All durations are in ms. */
 export interface MembershipOptions {
@@ -12,17 +13,14 @@ export interface MembershipOptions {
   indirectProbes: number
   /** The number of members to which an update is forwarded. Default 3. */
   fanout: number
-  /** Time between anti-entropy exchanges with a random contact. Default 1,000. */
+  /** The least time between two repairs, and the wait before a retransmission. Default 1,000. */
   exchangeInterval: number
   /**
    * How long tombstones and dead or departed members are kept, so that stale updates cannot revive them. Default
    * 60,000.
    */
   retention: number
-  /**
-   * Maximum live members in the view, excluding this node. The default and maximum is 512, so that a digest including
-   * dead members fits in a frame.
-   */
+  /** Maximum live members in the view, excluding this node. Default 5,000. */
   maxMembers: number
   /** Maximum entries per member. Default 32,768, enough for 10,000 agents and their subscriptions. */
   maxEntries: number
@@ -54,7 +52,7 @@ const DEFAULTS: MembershipOptions = {
   fanout: 3,
   exchangeInterval: 1_000,
   retention: 60_000,
-  maxMembers: 512,
+  maxMembers: MAX_MEMBERS,
   maxEntries: 32_768,
   maxEntryBytes: 8 * 2 ** 20,
   fullMeshLimit: 50,
@@ -66,7 +64,10 @@ const DEFAULTS: MembershipOptions = {
 
 const MAY_BE_NONE: ReadonlySet<string> = new Set(['indirectProbes', 'fanout', 'retention', 'fullMeshLimit'])
 
-/** The tick period in ms, which bounds how late any stage of failure detection can be. */
+/** Event-loop lag above which a node counts as busy. About the CPU time of two handshakes. */
+export const BUSY_LAG_MS = 40
+
+/** The shortest tick period in ms, which bounds how late any stage of failure detection can be. */
 export function tickInterval(options: MembershipOptions): number {
   return options.failureTimeout / 20
 }
@@ -83,11 +84,6 @@ export function withDefaults(options: Partial<MembershipOptions> = {}): Membersh
         details: { key }
       })
     }
-  }
-  if (whole.maxMembers > DEFAULTS.maxMembers || whole.maxMembers < 1) {
-    throw new MeshError('ERR_CONFIG', 'membership.maxMembers must be between 1 and 512.', {
-      details: { key: 'maxMembers' }
-    })
   }
   return whole
 }

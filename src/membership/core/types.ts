@@ -77,4 +77,6 @@ export interface Traffic {
   readonly isCrowded: boolean
   /** When a backlog of any protocol last advanced in either direction, in monotonic ms. */
   movedAt(peer: string): number
+  /** When a call or a stream last used the connection, in monotonic ms. It is infinite while one is unfinished. */
+  usedAt(peer: string): number
 }

@@ -14,7 +14,7 @@ const SHRINK_DELAY_MS = 30_000
 
 /** The observations on which the choice is based. */
 export interface MeshSize {
-  /** The node count including this node. Infinite if the view has been full. */
+  /** The node count including this node. Infinite if the view is crowded. */
   nodes: number
   /** The numbers of other nodes that announce a full mesh, and any other overlay. */
   full: number

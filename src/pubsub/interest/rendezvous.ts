@@ -86,7 +86,7 @@ export class Rendezvous implements LinkHandler {
       meet: (peer, pattern) => exchange.send(peer, LISTING_FRAME.meet, encodeMeet(pattern), false)
     })
     links.register(this)
-    whenNeeded(membership, () => this.#activate())
+    whenNeeded(membership, (isNeeded) => isNeeded && this.#activate())
   }
 
   #activate(): void {

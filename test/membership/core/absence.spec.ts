@@ -101,7 +101,7 @@ describe('membership after an absence', () => {
     const { machine } = network.nodes.get('n00')!
     const introduced = (): number => {
       const effects: MembershipEffect[] = []
-      const message = { kind: 'digest', reply: false, complete: true, closed: false, items: [] } as const
+      const message = { kind: 'digest', reply: false, complete: true, more: false, room: 5_000, items: [] } as const
       machine.handle({ kind: 'receive', from: 'stranger', message }, network.now, effects)
       return effects.flatMap((one) => (one.kind === 'send' && one.message.kind === 'delta' ? one.message.items : []))
         .length

@@ -57,7 +57,7 @@ describe('a misbehaving member', () => {
     machine.handle({ kind: 'set', key: 'a', value: 1 }, 0, [])
     const claim = { peer: 'own', incarnation: 1, refutation: 0, state: 'alive' as const, expires: 1e12, version: 1_000 }
     receive({ kind: 'ack', incarnation: 1, version: 1, held: true, last: true })
-    receive({ kind: 'digest', reply: false, complete: true, closed: false, items: [claim] })
+    receive({ kind: 'digest', reply: false, complete: true, more: false, room: 5_000, items: [claim] })
     assert.equal(machine.announced.version, 1)
     machine.handle({ kind: 'set', key: 'b', value: 1 }, 0, [])
     assert.equal(machine.announced.version, 1)

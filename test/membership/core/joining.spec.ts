@@ -39,7 +39,7 @@ describe('joining and leaving, simulated', () => {
     network.feed(own, { kind: 'connected', peer: 'other' })
     receive({ kind: 'delta', last: false, items: [item] })
     const items = [{ peer: 'own', ...claim, expires: record.expires, version: 1 }]
-    receive({ kind: 'digest', reply: false, complete: true, closed: false, items })
+    receive({ kind: 'digest', reply: false, complete: true, more: false, room: 5_000, items })
     assert.equal(machine.announced.version, 0)
     receive({ kind: 'delta', last: true, items: [{ ...item, to: 1, entries: [{ key: 'a', version: 1, value: 1 }] }] })
     assert.equal(machine.announced.version, 1)

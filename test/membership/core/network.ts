@@ -9,7 +9,7 @@ import { encodeRecord, encodeSignedRecord } from '../../../protocols/overlay/rec
 import { EventSchedule } from '../../../scripts/simulate/event-schedule.ts'
 import type { MembershipEffect, MembershipInput } from '../../../src/membership/core/effects.ts'
 import { MembershipMachine } from '../../../src/membership/core/machine.ts'
-import { type MembershipOptions, tickInterval, withDefaults } from '../../../src/membership/core/options.ts'
+import { type MembershipOptions, withDefaults } from '../../../src/membership/core/options.ts'
 import type { MembershipEvent } from '../../../src/membership/core/types.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
@@ -20,9 +20,9 @@ export interface NetworkOptions {
   /** Frame loss in both directions. It models full queues, since real links are reliable. */
   loss?: number
   membership?: Partial<MembershipOptions>
-  /** Replaces heartbeats with summaries, so that nodes go on pinging. It is the baseline for detection times. */
+  /** Drops heartbeats, so that nodes go on pinging. It is the baseline for detection times. */
   usesPings?: boolean
-  /** Ticks are due at multiples of their interval, as on the system clock. A late tick then shortens the next wait. */
+  /** All nodes tick together, as in one process. */
   alignsTicks?: boolean
   /** The ms that a dial takes in addition to the delay. */
   dialTime?: (from: string, to: string) => number
@@ -46,6 +46,8 @@ export interface SimulatedNode {
   bytesSent: number
   /** The node's event loop is stalled until this network time, in ms. */
   stalledUntil: number
+  /** When its tick timer fires. */
+  timer: { due: number } | undefined
 }
 
 export class Network {
@@ -94,8 +96,10 @@ export class Network {
       skew,
       framesSent: 0,
       bytesSent: 0,
-      stalledUntil: 0
+      stalledUntil: 0,
+      timer: undefined
     }
+    if (!this.options.alignsTicks) node.machine.tickOrigin = this.now
     this.nodes.set(peer, node)
     this.feed(node, { kind: 'record', signed: sign(record) })
     this.#tickLater(node, this.now)
@@ -189,6 +193,8 @@ export class Network {
   feed(node: SimulatedNode, input: MembershipInput): void {
     const effects: MembershipEffect[] = []
     node.machine.handle(input, this.now, effects)
+    const { tickAt } = node.machine
+    if (tickAt !== node.timer?.due && Number.isFinite(tickAt)) this.#tickLater(node, tickAt)
     for (const effect of effects) this.#perform(node, effect)
   }
 
@@ -198,22 +204,13 @@ export class Network {
   }
 
   #tickLater(node: SimulatedNode, due: number): void {
-    this.#events.at(due, () => {
-      if (!node.up) return
-      const late = Math.max(0, node.stalledUntil - this.now)
-      if (late > 0) {
-        this.#events.at(node.stalledUntil, () => this.#tick(node, late))
-        return
-      }
-      this.#tick(node, 0)
-    })
-  }
-
-  #tick(node: SimulatedNode, late: number): void {
-    if (!node.up) return
-    this.feed(node, { kind: 'tick', lag: late })
-    const interval = tickInterval(this.membership)
-    this.#tickLater(node, this.now + interval - (this.options.alignsTicks ? this.now % interval : 0))
+    const timer = (node.timer = { due })
+    const fire = (): void => {
+      if (!node.up || node.timer !== timer) return
+      if (node.stalledUntil > this.now && this.now <= due) this.#events.at(node.stalledUntil, fire)
+      else this.feed(node, { kind: 'tick', lag: this.now - due })
+    }
+    this.#events.at(Math.max(due, this.now), fire)
   }
 
   #perform(node: SimulatedNode, effect: MembershipEffect): void {
@@ -248,8 +245,8 @@ export class Network {
   }
 
   #send(node: SimulatedNode, to: string, message: OverlayMessage): void {
-    const needsSummary = message.kind === 'heartbeat' && this.options.usesPings
-    const frame = encodeMessage(needsSummary ? { kind: 'summary', hash: message.hash } : message)
+    if (message.kind === 'heartbeat' && this.options.usesPings) return
+    const frame = encodeMessage(message)
     node.framesSent++
     node.bytesSent += frame.body.byteLength
     if (!this.#connections.has(pair(node.peer, to)) || this.random() < (this.options.loss ?? 0)) return

@@ -167,16 +167,19 @@ describe('membership in a sparse overlay', () => {
     assert.deepEqual(eventsOf(network, 'member-suspect'), [])
   })
 
-  it('spreads the probes that follow a death over their interval [slow]', () => {
+  it('leaves the probes that follow a death to the neighbours, and spreads them over their interval [slow]', () => {
     const network = ring({ seed: 4 })
     network.run(40_000)
+    const neighbours = network.neighbours('n03')
     network.crash('n03')
     const before = network.dials.length
     network.runUntil(() => eventsOf(network, 'member-down').length === PEERS.length - 1, FAILURE_TIMEOUT)
     network.run(1_000)
     assert.ok(network.dials.length - before < 5, `${network.dials.length - before} dials at once`)
     network.run(25_000)
-    assert.ok(network.dials.length - before >= PEERS.length - 1)
+    const probers = new Set(network.dials.slice(before).map(([from]) => from))
+    assert.ok(neighbours.every((peer) => probers.has(peer)))
+    assert.ok(probers.size <= neighbours.length + 2, `${probers.size} nodes have probed`)
   })
 })
 

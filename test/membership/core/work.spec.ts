@@ -42,7 +42,7 @@ describe('membership work', () => {
         if (changes) network.set('n01', 'count', network.now)
         network.run(500)
         node.machine.handle(
-          { kind: 'receive', from: 'n01', message: { kind: 'summary', hash: 1 } },
+          { kind: 'receive', from: 'n01', message: { kind: 'heartbeat', hash: 1, next: 1_000 } },
           network.now,
           effects
         )

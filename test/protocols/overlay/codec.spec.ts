@@ -20,7 +20,13 @@ const digest = fc.record({
   kind: fc.constant('digest' as const),
   reply: fc.boolean(),
   complete: fc.boolean(),
-  closed: fc.boolean(),
+  more: fc.boolean(),
+  room: count,
+  region: fc.option(fc.string(), { nil: undefined }),
+  zone: fc.option(fc.string(), { nil: undefined }),
+  others: fc.option(count, { nil: undefined }),
+  buckets: fc.option(fc.array(fc.nat(255)), { nil: undefined }),
+  hash: fc.option(count, { nil: undefined }),
   items: fc.array(
     fc.record({ peer, incarnation: count, refutation: fc.nat(), state, expires: count, version: count }),
     { maxLength: 5 }
@@ -64,7 +70,7 @@ function signed(fields: OverlayRecord) {
 
 const message: fc.Arbitrary<OverlayMessage> = fc.oneof(
   digest,
-  fc.record({ kind: fc.constant('summary' as const), hash: count }),
+  fc.record({ kind: fc.constant('buckets' as const), hashes: fc.array(fc.nat(), { minLength: 256, maxLength: 256 }) }),
   fc.record({ kind: fc.constant('heartbeat' as const), hash: count, next: count }),
   fc.record({ kind: fc.constant('delta' as const), last: fc.boolean(), items: fc.array(item, { maxLength: 3 }) }),
   fc.record({
@@ -202,7 +208,7 @@ describe('overlay codec', () => {
       expires: 1,
       version: 1
     }))
-    const tooLarge = { kind: 'digest' as const, reply: false, complete: true, closed: false, items }
+    const tooLarge = { kind: 'digest' as const, reply: false, complete: true, more: false, room: 5_000, items }
     assert.throws(() => encodeMessage(tooLarge), { code: 'ERR_MESSAGE_TOO_LARGE' })
     assert.equal(decodeOrCode(KIND.digest, new Uint8Array(MAX_FRAME_BYTES + 1)), 'ERR_MALFORMED')
   })
@@ -216,7 +222,7 @@ describe('overlay codec', () => {
       expires: 1_700_003_600_000,
       version: 40_000
     }))
-    const { body } = encodeMessage({ kind: 'digest', reply: false, complete: true, closed: false, items })
+    const { body } = encodeMessage({ kind: 'digest', reply: false, complete: true, more: false, room: 5_000, items })
     assert.ok(body.byteLength <= MAX_FRAME_BYTES, `${body.byteLength}`)
   })
 })

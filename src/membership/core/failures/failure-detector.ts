@@ -8,7 +8,7 @@ import { accuse, expireSuspicion } from '../status.ts'
 import type { Contact } from '../view/contact.ts'
 import type { MemberEntry } from '../view/member-entry.ts'
 import type { MembershipView } from '../view/view.ts'
-import { distrustHeartbeats } from './heartbeats.ts'
+import { distrustHeartbeat } from './heartbeats.ts'
 import { Isolation } from './isolation.ts'
 import { Stalls } from './stalls.ts'
 
@@ -29,8 +29,8 @@ interface Probe {
 }
 
 /**
- * Pings each contact that has been silent for an interval, and watches members whose connection was lost (see `watch`).
- * In a full mesh it also probes one unconnected member indirectly per interval.
+ * Pings each contact whose heartbeat is late, or that is in use and has been silent for an interval. It watches members whose
+ * connection was lost (see `watch`). In a full mesh it also probes one unconnected member indirectly per interval.
  */
 export class FailureDetector {
   readonly #view: MembershipView
@@ -56,7 +56,11 @@ export class FailureDetector {
     const view = this.#view
     // The neighbours have given this node up and closed their connections, which says nothing about their own health.
     if (view.sparse && lag > view.options.failureTimeout) this.#rejoinBy = view.steady + view.options.failureTimeout
-    if (view.doubted.size > 0) distrustHeartbeats(view)
+    for (const contact of view.contacts.values()) {
+      contact.isInUse = view.now - view.traffic.usedAt(contact.peer) < view.options.failureTimeout
+      // One failure makes others likely, and they may include the contacts whose heartbeats are due next.
+      if (contact.isInUse || view.doubted.size > 0) distrustHeartbeat(view, contact)
+    }
     this.#stalls.tick()
     for (const contact of view.contacts.values()) this.#checkContact(contact)
     this.#isolation.tick()
@@ -106,7 +110,7 @@ export class FailureDetector {
 
   request(from: string, seq: number, target: string): void {
     const view = this.#view
-    distrustHeartbeats(view)
+    for (const each of view.contacts.values()) distrustHeartbeat(view, each)
     const contact = view.contacts.get(target)
     if (contact === undefined) return
     if (view.steady - contact.heardAt < pingInterval(view) / 2) {

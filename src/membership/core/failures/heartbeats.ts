@@ -1,4 +1,4 @@
-/** Schedules the heartbeats that replace idle pings in a sparse overlay. */
+/** Schedules the heartbeats that replace pings on idle connections. */
 
 import { hashOf } from '../exchange.ts'
 import { pingInterval } from '../liveness.ts'
@@ -6,43 +6,54 @@ import { tickInterval } from '../options.ts'
 import type { Contact } from '../view/contact.ts'
 import type { MembershipView } from '../view/view.ts'
 
-/** A slot lasts a tenth of the failure timeout. */
-const TICKS_PER_SLOT = 2
-/** The bounds, in slots, on the time between two heartbeats to one contact. */
-const MIN_SLOTS = 2
-const MAX_SLOTS = 6
+/** In a full mesh, the contacts that are served in one slot. A mesh of five nodes serves all in every slot. */
+const FULL_MESH_PER_SLOT = 4
+/** In a sparse overlay, the bounds on the slots between two heartbeats to one contact. */
+const SPARSE_SLOTS = { min: 2, max: 6 }
 
 /**
- * Sends one heartbeat per slot, to each contact in turn, and says when the next one will come. In every slot some
- * contact therefore expects a heartbeat. A failure is noticed as early as if all contacts sent pings, for a third of
- * the messages.
+ * Sends a heartbeat in every slot, to each contact in turn, and says when the next one will come. In every slot some
+ * contact therefore expects a heartbeat, and notices a failure as early as if all contacts sent pings.
  */
 export class Heartbeats {
+  /** When the next slot starts, in monotonic ms. */
+  dueAt = Number.NEGATIVE_INFINITY
   readonly #view: MembershipView
-  #ticks = 0
+  #slot = 0
 
   constructor(view: MembershipView) {
     this.#view = view
   }
 
-  tick(): void {
+  /** `lag` is how late the tick was, in ms. */
+  tick(lag: number): void {
     const view = this.#view
-    if (!view.sparse || ++this.#ticks % TICKS_PER_SLOT !== 0) return
-    const slot = this.#ticks / TICKS_PER_SLOT
+    const tick = tickInterval(view.options)
+    // The lag of a busy node adds up, so that its contacts find it late before it falls silent.
+    if (lag > tick / 2) this.dueAt += lag
+    if (view.now < this.dueAt - tick / 2) return
+    const slot = ++this.#slot
     const contacts = [...view.contacts.values()].filter(({ received }) => received)
-    const slots = Math.min(MAX_SLOTS, Math.max(MIN_SLOTS, contacts.length))
+    const { slots, period } = roundOf(view, contacts.length)
+    this.dueAt = view.tickOrigin + (Math.round((view.now - view.tickOrigin) / period) + 1) * period
     const served = contacts.filter(({ heartbeatSlot }) => heartbeatSlot === slot)
-    served.push(
-      ...contacts.filter(({ heartbeatSlot }) => heartbeatSlot < slot).slice(0, Math.ceil(contacts.length / slots))
-    )
+    const share = Math.ceil(contacts.length / slots)
+    served.push(...view.pick(share, ({ received, heartbeatSlot }) => received && heartbeatSlot < slot))
     // An empty slot goes to the contact that is due next.
     if (served.length === 0) served.push(...contacts.sort((a, b) => a.heartbeatSlot - b.heartbeatSlot).slice(0, 1))
     if (served.length === 0) return
     for (const contact of served) contact.heartbeatSlot = slot + slots
-    const next = Math.ceil(slots * TICKS_PER_SLOT * tickInterval(view.options))
+    const next = Math.ceil(this.dueAt - view.now + (slots - 1) * period)
     const to = served.map(({ peer }) => peer)
     view.sink.push({ kind: 'send', to, message: { kind: 'heartbeat', hash: hashOf(view), next } })
   }
+}
+
+/** The slots in which all contacts are served once, and the length of a slot in ms. */
+function roundOf(view: MembershipView, contacts: number): { slots: number; period: number } {
+  const period = pingInterval(view)
+  if (!view.sparse) return { slots: Math.max(1, Math.ceil(contacts / FULL_MESH_PER_SLOT)), period }
+  return { slots: Math.min(SPARSE_SLOTS.max, Math.max(SPARSE_SLOTS.min, contacts)), period: period / 2 }
 }
 
 /**
@@ -51,18 +62,18 @@ export class Heartbeats {
  */
 export function expectHeartbeat(view: MembershipView, contact: Contact, next: number): void {
   const tick = tickInterval(view.options)
-  const wait = Math.min(next, MAX_SLOTS * TICKS_PER_SLOT * tick)
+  const { slots, period } = roundOf(view, view.contacts.size)
+  // A node with few contacts would be slow to notice its own isolation if they all had many.
+  const wait = Math.min(next, Math.max(SPARSE_SLOTS.max, view.sparse ? 0 : slots + 1) * period)
   const due = view.steady + wait
-  contact.heartbeatDue = view.now + wait
+  contact.heartbeatDue = view.now + next
   contact.heartbeatAt = view.steady
   contact.pingAt = due + tick
   contact.excusedUntil = due - tick - pingInterval(view)
 }
 
-/** Stops waiting for heartbeats. One failure makes others likely, and they may include the contacts that are due next. */
-export function distrustHeartbeats(view: MembershipView): void {
-  for (const contact of view.contacts.values()) {
-    contact.pingAt = Math.min(contact.pingAt, view.steady)
-    contact.excusedUntil = Math.min(contact.excusedUntil, view.steady - pingInterval(view))
-  }
+/** Stops waiting for the contact's heartbeat, so that its silence counts. */
+export function distrustHeartbeat(view: MembershipView, contact: Contact): void {
+  contact.pingAt = Math.min(contact.pingAt, view.steady)
+  contact.excusedUntil = Math.min(contact.excusedUntil, view.steady - pingInterval(view))
 }

@@ -1,5 +1,6 @@
 /** Per-connection membership state: pings, round-trip times and acknowledged versions. */
 
+import type { Standing } from '../../../../protocols/overlay/messages.ts'
 import { RoundTripFilter } from '../../../base/core/round-trip.ts'
 
 /** A connected peer, which may not be a member yet. */
@@ -63,6 +64,15 @@ export class Contact {
   backlogSince: number | undefined
   /** Digest retransmissions so far, for backoff. */
   askedAgain = 0
+  /** Our digests that it may still answer with bucket hashes, and the members in our latest digest of buckets. */
+  awaitedBuckets = 0
+  listed = 0
+  /** The standing that our answer to its current digest may carry. */
+  standing: Standing | undefined
+  /** Its view was full at its latest digest. */
+  isFull = false
+  /** The sum of its view's hash and our room at the latest repair. */
+  repairedSum: number | undefined
   /** Its view is full and excludes us, so it receives no changes until it asks. */
   declined = false
   /**
@@ -78,6 +88,8 @@ export class Contact {
   /** It has been silent for the failure timeout, so no caller waits for its acknowledgements. */
   unresponsive = false
   hungUp = false
+  /** Calls or streams are using its connection, so it is pinged like a contact that sends no heartbeats. */
+  isInUse = false
   /** One side is closing the connection deliberately. */
   parting = false
 

@@ -1,6 +1,8 @@
 /** The local state kept for each member. */
 
+import { BUCKETS } from '../../../../protocols/overlay/constants.ts'
 import type { Claim, MemberStatus, OverlayRecord, SignedRecord } from '../../../../protocols/overlay/messages.ts'
+import { fingerprint } from '../../../base/core/fingerprint.ts'
 import type { Entry, Member } from '../types.ts'
 import { isLive } from './claim.ts'
 import { EntryLog } from './log.ts'
@@ -25,6 +27,8 @@ export interface Refill {
 /** A member as this node knows it. The log is empty unless the member is alive or suspect. */
 export class MemberEntry implements Member, Claim {
   signed: SignedRecord
+  /** The part of the view in which digests compare it. */
+  readonly bucket: number
   refutation: number
   state: MemberStatus
   version = 0
@@ -63,6 +67,7 @@ export class MemberEntry implements Member, Claim {
 
   constructor(signed: SignedRecord, claim: Pick<Claim, 'refutation' | 'state'>, now: number) {
     this.signed = signed
+    this.bucket = fingerprint(signed.record.peer) % BUCKETS
     this.refutation = claim.refutation
     this.state = claim.state
     this.since = now

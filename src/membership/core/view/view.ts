@@ -61,15 +61,16 @@ export class MembershipView {
   readonly growth = new Growth()
   /** The steady time at which the forwarding rounds so far would have ended at the sustained rate. */
   forwardedUntil = Number.NEGATIVE_INFINITY
-  /** When the last update was queued, and when a summary last prompted an exchange, in steady ms. */
+  /** When the last update was queued, in steady ms. */
   changedAt = Number.NEGATIVE_INFINITY
-  repairedAt = Number.NEGATIVE_INFINITY
   /** A message has been late, so refutations may be late too until this monotonic time. */
   slowUntil = Number.NEGATIVE_INFINITY
   /** Cached by `hashOf`. A received delta, an event, a flush and leaving clear it, which covers every change. */
   hash: number | undefined
   /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
   partial = false
+  /** When the view was last full, in steady ms. It is infinite once a member's entries have not fitted. */
+  fullAt = Number.NEGATIVE_INFINITY
   /** An overlay manages the connections, so members are dialled only for occasional probes. */
   sparse = false
   /** Live members in `known`. */
@@ -80,6 +81,8 @@ export class MembershipView {
   /** Set at the start of `handle`. Steady time is monotonic time minus local event-loop stalls. */
   now = 0
   steady = 0
+  /** Ticks and heartbeats are due at multiples of their intervals after this monotonic time. */
+  tickOrigin = 0
   sink: Sink<MembershipEffect> = []
   /** By default, every frame arrives at once. */
   traffic: Traffic = {
@@ -88,7 +91,8 @@ export class MembershipView {
     receivedFrom: () => 0,
     isTransferring: () => false,
     isCrowded: false,
-    movedAt: () => Number.NEGATIVE_INFINITY
+    movedAt: () => Number.NEGATIVE_INFINITY,
+    usedAt: () => Number.NEGATIVE_INFINITY
   }
   #flushAsked = false
 
@@ -98,9 +102,9 @@ export class MembershipView {
     this.random = random
   }
 
-  /** Whether peers should offer no further members. */
-  get closed(): boolean {
-    return this.live >= this.options.maxMembers
+  /** How many further members the view accepts without an eviction. */
+  get room(): number {
+    return Math.max(0, this.options.maxMembers - this.live)
   }
 
   /** The limit on live members, if `joining` were one of them. */
@@ -111,7 +115,14 @@ export class MembershipView {
   }
 
   #hasRoomFor(peer: string): boolean {
-    return this.pinned.has(peer) ? this.live < this.#capacity(peer) : !this.closed
+    return this.pinned.has(peer) ? this.live < this.#capacity(peer) : this.room > 0
+  }
+
+  /** Records that the view has had to leave something out at that steady time. */
+  crowd(at: number): void {
+    this.fullAt = Math.max(this.fullAt, at)
+    if (!this.partial) this.sink.push({ kind: 'crowded' })
+    this.partial = true
   }
 
   /** Makes the peer an ordinary member, and evicts a member if the view is then over its limit. */
@@ -174,14 +185,20 @@ export class MembershipView {
     this.flush()
   }
 
+  /** The member that a full view would evict for this one. */
+  displacedBy(signed: SignedRecord): MemberEntry | undefined {
+    const weakest = this.#weakest()
+    const closeness = this.#closeness(signed.record.peer, signed)
+    return weakest !== undefined && closeness > this.#closeness(weakest.peer, weakest.signed) ? weakest : undefined
+  }
+
   /** Adds a member. A full view admits it only by evicting a more distant one. */
   admit(signed: SignedRecord, claim: Claim): MemberEntry | undefined {
     const { peer } = signed.record
     if (!this.#hasRoomFor(peer)) {
-      const weakest = this.#weakest()
-      if (weakest === undefined || this.#closeness(peer, signed) <= this.#closeness(weakest.peer, weakest.signed))
-        return
-      this.evict(weakest)
+      const displaced = this.displacedBy(signed)
+      if (displaced === undefined) return
+      this.evict(displaced)
     }
     const member = new MemberEntry(signed, claim, this.now)
     member.evidenceAt = this.steady
@@ -253,7 +270,7 @@ export class MembershipView {
 
   #count(): void {
     this.live++
-    this.partial ||= this.closed
+    if (this.room === 0) this.crowd(this.steady)
   }
 
   #weakest(except?: MemberEntry): MemberEntry | undefined {
