@@ -41,7 +41,7 @@ describe('configuration of a node', () => {
     assert.equal(config.name, 'edge-7')
     assert.deepEqual(config.listen, [])
     assert.equal(config.limits.requestTimeout, 1)
-    assert.equal(config.limits.members, 512)
+    assert.equal(config.limits.members, 5_000)
   })
 
   it('derives the watermarks from the size of the mailbox', () => {
@@ -118,7 +118,7 @@ describe('configuration of a node', () => {
       /^limits\.messageBytes must be a whole number of bytes/
     ],
     [{ limits: { messageBytes: 0.5 } }, 'limits.messageBytes', /whole number/],
-    [{ limits: { members: 513 } }, 'limits.members', /from 1 to 512/],
+    [{ limits: { members: 5_001 } }, 'limits.members', /from 1 to 5_000/],
     [{ observability: { tracing: { sample: 2 } } }, 'observability.tracing.sample', /a number from 0 to 1, not 2$/],
     [{ observability: { tracing: { exporter: 'localhost:4318' } } }, 'observability.tracing.exporter', /a collector/],
     [
