@@ -20,8 +20,7 @@ const SCHEDULE: ScheduleOptions = { retryAfter: 5_000, gap: 50, concurrency: 4 }
  * half expired, when this node has been away or has moved, or when the nodes that hold the records may have changed.
  */
 export class DirectoryAnnouncer {
-  /** Counts the rounds. */
-  round = 0
+  isRunning = false
   readonly #c: DirectoryInit
   readonly #schedule: AnnouncementSchedule
   #turnover = new Turnover(0, 0)
@@ -34,7 +33,6 @@ export class DirectoryAnnouncer {
   #stored: Promise<void> | undefined
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
-  #running = false
 
   constructor(components: DirectoryInit) {
     this.#c = components
@@ -46,18 +44,19 @@ export class DirectoryAnnouncer {
 
   start(): void {
     if (this.#ending.signal.aborted) return
-    this.#running = true
+    this.isRunning = true
     this.#pump()
   }
 
   pause(): void {
-    this.#running = false
+    this.isRunning = false
     this.#timer?.cancel()
     this.#checkTimer?.cancel()
     this.#checkTimer = undefined
     for (const [name, state] of this.#known) {
       if (typeof state === 'object') state.resolve()
       this.#known.set(name, 'pending')
+      this.#dropLocalRecord(name)
     }
   }
 
@@ -78,7 +77,12 @@ export class DirectoryAnnouncer {
   withdraw(name: string): void {
     this.#giveUp(name, notProvided(name))
     this.#schedule.remove(name)
-    if (this.round > 0) this.#c.routing.withdraw?.(agentKey(name)).catch(() => {})
+    this.#dropLocalRecord(name)
+  }
+
+  /** libp2p would otherwise announce the name by itself once the record has expired. */
+  #dropLocalRecord(name: string): void {
+    if (this.#began.at > 0) this.#c.routing.withdraw?.(agentKey(name)).catch(() => {})
   }
 
   async provided(name: string): Promise<void> {
@@ -90,7 +94,7 @@ export class DirectoryAnnouncer {
   }
 
   #pump(): void {
-    if (!this.#running || this.#known.size === 0) return
+    if (!this.isRunning || this.#known.size === 0) return
     if (this.#checkTimer === undefined) {
       this.#beginRound()
       this.#scheduleCheck()
@@ -137,7 +141,6 @@ export class DirectoryAnnouncer {
 
   #beginRound(): void {
     const { clock, membership } = this.#c
-    this.round++
     this.#began = { at: clock.now(), situation: this.#situation() }
     this.#turnover = new Turnover([...membership.members()].length, clock.now())
     this.#stored = undefined

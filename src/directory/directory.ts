@@ -28,7 +28,10 @@ export function createDirectory(init: DirectoryInit): Directory {
   })
   routing.select(HOST_PREFIX, (_key, blobs) => newestHostRecord(blobs))
   return {
-    start: () => announcer.start(),
+    start: () => {
+      if (!announcer.isRunning) finder.neededSince = clock.monotonic()
+      announcer.start()
+    },
     pause: () => announcer.pause(),
     stop: () => announcer.stop(),
     provide: (name) => announcer.provide(name),

@@ -3,7 +3,7 @@
 import { readHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { aborted, handled } from '../base/deadline.ts'
+import { abortable, aborted, handled, sleep } from '../base/deadline.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { WaitOptions } from '../base/ports.ts'
 import { ExpiringCache } from './cache.ts'
@@ -11,6 +11,10 @@ import type { DirectoryInit, FindOptions, Location } from './types.ts'
 
 /** Providers that one lookup dials at a time. After a deployment, most of them have stopped. */
 const MAX_CONCURRENT_DIALS = 16
+/** Hosts begin to announce when the first view fills up. That takes them about this long, and the time of three queries. */
+const WARM_UP_MS = 3_000
+const WARM_UP_POLL_MS = 500
+const MAX_QUERY_MS = 10_000
 const CACHE_ENTRIES = 4_096
 /** How long found hosts are cached, and how long an empty result is. The latter limits lookups for a wrong name. */
 const POSITIVE_TTL_MS = 30_000
@@ -18,6 +22,8 @@ const NEGATIVE_TTL_MS = 2_000
 
 /** A provider record outlives its host by up to an hour, so a provider counts only once it is connected. */
 export class ProviderLookup {
+  /** When this node learned that the directory is needed, in monotonic ms. */
+  neededSince = Number.NEGATIVE_INFINITY
   readonly #c: DirectoryInit
   readonly #names = new ExpiringCache<readonly string[]>(CACHE_ENTRIES)
 
@@ -60,16 +66,21 @@ export class ProviderLookup {
   }
 
   async #search(name: string, signal: AbortSignal, visit: (peer: string, isReached: boolean) => void): Promise<void> {
-    const { host, routing } = this.#c
+    const { host, routing, clock } = this.#c
     const limiter = new Limiter(MAX_CONCURRENT_DIALS)
-    const visits: Promise<void>[] = []
+    const visits = new Map([[host.peer, Promise.resolve()]])
+    const reach = async (peer: string): Promise<void> => visit(peer, await this.#reach(peer, signal))
     try {
-      for await (const peer of routing.findProviders(agentKey(name), { signal })) {
-        if (peer !== host.peer)
-          visits.push(handled(limiter.run(async () => visit(peer, await this.#reach(peer, signal)))))
+      for (;;) {
+        const began = clock.monotonic()
+        for await (const peer of routing.findProviders(agentKey(name), { signal }))
+          if (!visits.has(peer)) visits.set(peer, handled(limiter.run(() => reach(peer))))
+        const took = Math.min(MAX_QUERY_MS, clock.monotonic() - began)
+        if (began >= this.neededSince + WARM_UP_MS + 3 * took) break
+        await abortable(sleep(clock, WARM_UP_POLL_MS), signal)
       }
     } finally {
-      await Promise.all(visits)
+      await Promise.all(visits.values())
     }
   }
 

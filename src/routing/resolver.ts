@@ -178,7 +178,7 @@ export class Resolver {
     return search
   }
 
-  /** Resolves once a lookup has added an instance to the router. Rejects with `ERR_NO_RESPONDERS` or `ERR_CIRCUIT_OPEN`. */
+  /** Resolves once a lookup has added an instance to the router. Rejects with `ERR_NO_RESPONDERS`, `ERR_CIRCUIT_OPEN` or `ERR_NOT_JOINED`. */
   find(name: string, constraints: RouteConstraints | undefined): Promise<void> {
     const { router, membership, foreign } = this.#components
     const { peer, instance, key } = constraints ?? {}
@@ -302,16 +302,20 @@ export class Resolver {
       found.resolve()
       return ++count >= MAX_RESULTS
     }
-    void this.#queryDirectory(name, constraints, onResult).then(() => found.reject(otherwise))
+    void this.#queryDirectory(name, constraints, onResult).then((isComplete) => {
+      // If no peer has answered, the agent may well exist.
+      const isCutOff = !isComplete && count === 0 && otherwise.code === 'ERR_NO_RESPONDERS'
+      found.reject(isCutOff ? this.membership.notJoined() : otherwise)
+    })
     return found.promise
   }
 
-  /** `onResult` is called for each usable host, and ends the search by returning true. Never rejects. */
+  /** `onResult` is called for each usable host, and ends the search by returning true. Resolves with false if the lookup fails. */
   async #queryDirectory(
     name: string,
     constraints: RouteConstraints | undefined,
     onResult: () => boolean
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { directory, router, clock } = this.#components
     const queries = this.#queries.get(name) ?? { running: 0, endedAt: 0 }
     this.#queries.touch(name, queries)
@@ -322,11 +326,14 @@ export class Resolver {
         if (!router.group(name)?.targets.has(peer)) this.#addTemporaryRoute(name, peer, true)
         if (router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()) break
       }
+      return true
     } catch {
-      // A lookup that fails still contributes the hosts found so far.
+      // The hosts found so far stay in the router.
+      return false
+    } finally {
+      queries.running--
+      queries.endedAt = clock.monotonic()
     }
-    queries.running--
-    queries.endedAt = clock.monotonic()
   }
 
   #mayUse(name: string, peer: string): boolean {

@@ -3,6 +3,7 @@ import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { hostKey } from '../../protocols/directory/keys.ts'
 import { createDirectory } from '../../src/directory/directory.ts'
 import type { Directory } from '../../src/directory/types.ts'
+import { createNode } from '../../src/index.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { Loopback, until } from '../network/loopback.ts'
@@ -91,6 +92,19 @@ describe('the directory on a real DHT', () => {
       for (const { host } of hosts) await host.dial(caller!.host.addresses()[0]!)
     }
     atCaller.stop()
+  })
+
+  it('finds the holder of a map outside the view [slow]', async () => {
+    const options = { logger: false, listen: ['127.0.0.1:0'], limits: { members: 1 } } as const
+    await using seed = await createNode(options)
+    await using holder = await createNode({ ...options, bootstrap: seed.multiaddrs })
+    const flags = holder.gossip.map('flags', { durable: false })
+    flags.set('model', 'small')
+    await flags.ready
+    await using opener = await createNode({ ...options, bootstrap: seed.multiaddrs })
+    const copy = opener.gossip.map('flags', { durable: false })
+    await copy.ready
+    assert.deepEqual([...copy], [['model', 'small']])
   })
 
   it('rejects records with a wrong key, signer, expiry, size or encoding', async () => {

@@ -52,6 +52,30 @@ describe('a view that cannot hold the mesh', () => {
     assert.deepEqual(await Promise.all(maps.map((map) => map.ready.then(() => map.get('key')))), Array(8).fill(19))
   })
 
+  it('calls and discovers agents at once when its own view is the first to fill up', async () => {
+    mesh = await createMesh({ nodes: [...Array(6).fill({}), { limits: { members: 2 } }], ready: false })
+    mesh.crash(6)
+    const hosts = mesh.nodes.slice(0, 6)
+    for (const node of hosts) await node.agent(node.name, { handle: { ping: () => 'pong' } })
+    await mesh.advance(15_000)
+    const device = await mesh.restart(6)
+    await device.ready()
+    const found = device.discover()
+    const caller = await device.agent('caller')
+    await Promise.all(hosts.map(({ name }) => caller.request(name, null, { type: 'ping' })))
+    assert.equal((await found).length, 6)
+  })
+
+  it('waits for a lookup that is slow, and takes a failed one for no proof', async () => {
+    ;[mesh, i, j] = await strangers({ latency: [700, 700] })
+    await mesh.nodes[i]!.agent('worker', { handle: { ping: () => 'pong' } })
+    const caller = await mesh.nodes[j]!.agent('caller')
+    assert.equal((await caller.request('worker', null, { type: 'ping' })).data, 'pong')
+    const missing = caller.request('nobody', null, { type: 'ping' })
+    mesh.partition([j], [...mesh.nodes.keys()].toSpliced(j, 1))
+    await assert.rejects(missing, { code: 'ERR_NOT_JOINED' })
+  })
+
   it('makes a new map ready, and joins replicas that were opened at once', async () => {
     ;[mesh, i, j] = await strangers()
     const maps = [i, j].map((index) => mesh.nodes[index]!.gossip.map('new'))
