@@ -40,7 +40,7 @@ describe('a view that cannot hold the mesh', () => {
     assert.equal(map.get('model'), 'large')
   })
 
-  it('finds a map that has yet to reach the directory, through a member with a whole view', async () => {
+  it('finds a map that has yet to reach the directory, through a member with a whole view [slow]', async () => {
     mesh = await createMesh({ nodes: [...Array(8).fill({}), { limits: { members: 2 } }], ready: false })
     mesh.crash(8)
     for (const node of mesh.nodes.slice(0, 8)) {
@@ -66,7 +66,7 @@ describe('a view that cannot hold the mesh', () => {
     assert.equal((await found).length, 6)
   })
 
-  it('waits for a lookup that is slow, and takes a failed one for no proof', async () => {
+  it('waits for a lookup that is slow, and takes a failed one for no proof [slow]', async () => {
     ;[mesh, i, j] = await strangers({ latency: [700, 700] })
     await mesh.nodes[i]!.agent('worker', { handle: { ping: () => 'pong' } })
     const caller = await mesh.nodes[j]!.agent('caller')
@@ -76,7 +76,7 @@ describe('a view that cannot hold the mesh', () => {
     await assert.rejects(missing, { code: 'ERR_NOT_JOINED' })
   })
 
-  it('makes a new map ready, and joins replicas that were opened at once', async () => {
+  it('makes a new map ready, and joins replicas that were opened at once [slow]', async () => {
     ;[mesh, i, j] = await strangers()
     const maps = [i, j].map((index) => mesh.nodes[index]!.gossip.map('new'))
     for (const [n, map] of maps.entries()) map.set(`key-${n}`, n)
@@ -151,7 +151,7 @@ describe('a view that cannot hold the mesh', () => {
     }
   })
 
-  it('grants nothing from a distributed rate limit, and leaves it to the nodes with whole views', async () => {
+  it('grants nothing from a distributed rate limit until the mesh has shrunk', async () => {
     mesh = await createMesh({ nodes: [{ limits: { members: 2 } }, {}, {}, {}], ready: false })
     for (const late of [2, 3]) mesh.crash(late)
     await mesh.advance(15_000)
@@ -165,5 +165,8 @@ describe('a view that cannot hold the mesh', () => {
     await assert.rejects(device!.acquire('api', 1), { code: 'ERR_LIMIT', message: /limits\.members/ })
     await assert.rejects(device!.get('api')!.ready, { code: 'ERR_LIMIT' })
     assert.equal((await server!.acquire('api', 1)).granted, true)
+    for (const late of [2, 3]) await mesh.nodes[late]!.stop()
+    await mesh.advance(120_000)
+    assert.equal((await device!.acquire('api', 1)).granted, true)
   })
 })
