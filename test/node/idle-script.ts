@@ -27,7 +27,7 @@ for (const name of ['setTimeout', 'setInterval'] as const) {
     }
     const timer = set(fire, ms)
     const repeats = name === 'setInterval' || firing === place
-    // Membership ticks more often than once a second.
+    // Membership computes the time of its tick itself, so its delay has no mark.
     if (place.includes('membership/driver.ts')) return timer
     if (repeats && ms < MAX_PERIOD_MS && ms % 1 !== MARK) unaligned.set(timer as object, place.trim())
     return timer
