@@ -40,20 +40,19 @@ function assertViews(mesh: Mesh, { live }: StandIn): void {
   }
 }
 
+function assertAtMost(what: string, figure: number, limit: number): void {
+  assert.ok(figure <= limit, `${figure.toFixed(0)} ${what}`)
+}
+
 describe('a few whole nodes beside thousands of simulated members', () => {
-  it('stay right, and send in proportion to the changes [slow]', async function () {
-    this.timeout(600_000)
+  it('stay right, and send in proportion to the changes [slow]', async () => {
     await using crowd = await createCrowd({ nodes: NODES, identities: MEMBERS + ROUNDS * CHANGES.length, seed: 1 })
     const { mesh, standIn } = crowd
     const count = trafficCounter(mesh)
     const served = await Promise.all(mesh.nodes.map(serve))
-    const assertAtMost = (what: string, figure: number, limit: number): void => {
-      if (process.env['SHOW']) console.log(what, figure)
-      assert.ok(figure <= limit, `${figure.toFixed(0)} ${what}`)
-    }
 
     for (let i = 0; i < MEMBERS; i++) await standIn.apply('join')
-    assertAtMost('bytes per node and joining member', (await count(30_000)).bytes / NODES / MEMBERS, 1e9)
+    assertAtMost('bytes per node and joining member', (await count(30_000)).bytes / NODES / MEMBERS, 3_000)
     assertViews(mesh, standIn)
 
     let churnBytes = 0
@@ -68,7 +67,7 @@ describe('a few whole nodes beside thousands of simulated members', () => {
       await agent.publish(TOPIC, round)
       map.set(String(round), round)
     }
-    assertAtMost('bytes per node and change', churnBytes / NODES / ROUNDS / CHANGES.length, 1e9)
+    assertAtMost('bytes per node and change', churnBytes / NODES / ROUNDS / CHANGES.length, 2_500)
     await mesh.advance(15_000)
     assertViews(mesh, standIn)
     const rounds = Array.from({ length: ROUNDS }, (_, round) => round)
@@ -82,7 +81,7 @@ describe('a few whole nodes beside thousands of simulated members', () => {
 
     const killed = Math.floor(MEMBERS / 10)
     for (let i = 0; i < killed; i++) await standIn.apply('kill')
-    assertAtMost('bytes per node and death', (await count(15_000)).bytes / NODES / killed, 1e9)
+    assertAtMost('bytes per node and death', (await count(15_000)).bytes / NODES / killed, 1_500)
     assertViews(mesh, standIn)
 
     // A new process gets the whole view and the map from the others.
@@ -91,6 +90,6 @@ describe('a few whole nodes beside thousands of simulated members', () => {
     assert.equal(map.size, ROUNDS)
     await mesh.advance(SETTLING_MS)
     assertViews(mesh, standIn)
-    assertAtMost('idle bytes per node and second', (await count(60_000)).bytes / NODES / 60, 1e9)
+    assertAtMost('idle bytes per node and second', (await count(60_000)).bytes / NODES / 60, 300)
   })
 })

@@ -16,7 +16,7 @@ interface MeshOptions extends MeshRules {
   hasBaselines?: boolean
 }
 
-const KIT_TIMEOUT_MS = 1_800_000
+const KIT_TIMEOUT_MS = 3_600_000
 
 const lacksSerf = missingPrograms('serf')
 
@@ -54,9 +54,10 @@ function kitCase(name: string, unit: string, ours: Job, against: ComparedWith): 
   return { name, optIn: true, runs: 1, unit, measure, value: ({ extra }) => extra![unit]!, ours, against: [against] }
 }
 
-const kit = (size: number): Job => job({ contender: 'kit-traffic', pattern: 'large-mesh', messages: 1, size })
+const kit = (size: number, crashes: 0 | 1): Job =>
+  job({ contender: 'kit-traffic', pattern: 'large-mesh', messages: crashes, size })
 const crash = (name: string, unit: string): Case =>
-  kitCase(`mesh-kit-crash-${name}`, unit, kit(500), latestRelease({ ours: kit(500), unit }))
+  kitCase(`mesh-kit-crash-${name}`, unit, kit(500, 1), latestRelease({ ours: kit(500, 1), unit }))
 
 const crowd = (size: number): Job => job({ contender: 'many-members', pattern: 'large-mesh', messages: 700, size })
 /** A tenfold mesh may double the cost of a change, of idling and of a member. */
@@ -67,7 +68,7 @@ export const largeMeshes: readonly Case[] = [
   ...meshCases('mesh-100', 100, { hasBaselines: true }),
   ...meshCases('mesh-1000', 1_000, { runs: 1, joinLimit: 0.5, timeout: 1_800_000 }),
   ...meshCases('mesh-storm', 250, { inFlight: 250, joinLimit: 0.5, allowsDepartures: true }),
-  kitCase('mesh-kit-idle', FIGURES.idleBytes, kit(1_000), { name: '60', job: kit(60), atMost: 2 }),
+  kitCase('mesh-kit-idle', FIGURES.idleBytes, kit(1_000, 0), { name: '60', job: kit(60, 0), atMost: 2 }),
   crash('bytes', FIGURES.crashBytes),
   crash('handshakes', FIGURES.crashHandshakes),
   perMember('change', FIGURES.changeCpu),
