@@ -19,7 +19,7 @@ import { type HostSlot, World, type WorldOptions } from '../../src/testing/world
 /** Every simulated member subscribes to this topic. */
 export const TOPIC = 'news'
 /** Every second simulated member hosts an instance of this agent. The others host an agent of their own name. */
-export const POOL = 'pool'
+const POOL = 'pool'
 
 const ITEMS_PER_DELTA = 50
 /** The time from the first suspicion of a killed member to the report of its death. */
