@@ -9,7 +9,7 @@ import {
 } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapCensus, MapChange, MapDigest } from '../../../protocols/gossip/messages.ts'
 import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
-import { LastWriterWins } from '../../base/core/last-writer-wins.ts'
+import { LastWriterWins } from './last-writer-wins.ts'
 import { CausalContext, generationOf, rangesOf } from './causal-context.ts'
 
 type Digest = Pick<MapDigest, 'sums' | 'floor' | 'seen' | 'rest'>

@@ -33,8 +33,8 @@ export class AntiEntropy {
     if (view.room === 0) view.crowd(view.steady)
     if (view.live === 0) this.#onAgreement()
     if (view.now - this.#sweptAt < view.options.retention / SWEEPS_PER_RETENTION) return
+    view.sweep(this.#sweptAt)
     this.#sweptAt = view.now
-    view.sweep()
   }
 
   /** Handles the hash in a contact's heartbeat. While updates are in flight, hashes differ although nothing was lost. */

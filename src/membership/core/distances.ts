@@ -9,8 +9,9 @@ import type { MembershipView } from './view/view.ts'
 
 /** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
 const RTT_MAX_AGE_INTERVALS = 10
-/** The same for a connection that carries only heartbeats. */
+/** The same for a connection that is not in use, in a sparse overlay and in a full mesh. */
 const IDLE_RTT_MAX_AGE_INTERVALS = 120
+const IDLE_INTERVALS_PER_CONTACT = 2.5
 /** The first samples are taken at every interval, because start-up load distorts them. */
 const EARLY_SAMPLES = 4
 /** In a sparse overlay they are further apart, because most connections carry no requests. */
@@ -68,14 +69,18 @@ function isBusy(member: MemberEntry | undefined): boolean {
 export function isSampleDue(view: MembershipView, contact: Contact): boolean {
   const { roundTrip, rttAt, followedUntil } = contact
   const age = view.steady - rttAt
-  if (age >= maxAgeInIntervals(contact, view.sparse) * pingInterval(view)) return true
+  const maxAge = maxAgeInIntervals(view, contact)
+  if (age >= maxAge * pingInterval(view)) return true
   const isFollowed = view.steady < followedUntil
   if ((view.sparse && !isFollowed) || age < AGE_PER_CONTACT_MS * view.contacts.size) return false
   if (!roundTrip.isSettled) return true
+  // Jitter raises doubts all the time, which many idle connections cannot afford to settle.
+  if (!isFollowed && maxAge > RTT_MAX_AGE_INTERVALS) return false
   return roundTrip.isInDoubt ? age >= DOUBTED_AGE_MS : isFollowed && age >= FOLLOWED_AGE_MS
 }
 
-function maxAgeInIntervals({ roundTrip, heardAt, heartbeatAt }: Contact, sparse: boolean): number {
+function maxAgeInIntervals({ sparse, contacts }: MembershipView, { roundTrip, isInUse }: Contact): number {
   if (roundTrip.samples < EARLY_SAMPLES) return sparse ? SPARSE_EARLY_INTERVALS : 1
-  return heardAt > heartbeatAt ? RTT_MAX_AGE_INTERVALS : IDLE_RTT_MAX_AGE_INTERVALS
+  if (isInUse) return RTT_MAX_AGE_INTERVALS
+  return sparse ? IDLE_RTT_MAX_AGE_INTERVALS : Math.max(RTT_MAX_AGE_INTERVALS, IDLE_INTERVALS_PER_CONTACT * contacts.size)
 }

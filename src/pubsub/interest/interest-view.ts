@@ -82,7 +82,7 @@ export class InterestView {
   readonly #allowed = new Map<string, Map<string, string>>()
   readonly #reconnections: Reconnections | undefined
   #partial: boolean
-  /** Set once some node's view has been full. */
+  /** Set while some node's view is crowded. */
   isMeshCrowded = false
   #listeners: readonly PeerListener[] = []
   readonly #unsubscribe: () => void

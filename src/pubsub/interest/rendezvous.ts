@@ -32,20 +32,22 @@ export interface RendezvousComponents extends PubSubComponents, Pick<PinnedPubli
 }
 
 const ROUND_MS = 1_000
+/** How long listings stay in use after the last crowded view, whose node may only be restarting. */
+const LINGER_MS = 60_000
 const EMPTY = new Uint8Array(0)
 
 /**
  * Subscribers list their patterns in a table that every node holds. Before a node first publishes on a listed pattern,
  * it and the subscriber pin each other in their views. Every way of delivery then works as in a small mesh.
  *
- * Nothing is sent, signed or scheduled until some node's view has been full.
+ * Nothing is sent or signed while no view is crowded.
  */
 export class Rendezvous implements LinkHandler {
   readonly protocol = LISTINGS
   readonly lanes = ['normal'] as const
   readonly upkeep = true
   readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing])
-  /** Whether some node's view has been full. */
+  /** Whether some node's view is crowded, or has just been. */
   active = false
   readonly join: JoinHold
   readonly #c: RendezvousComponents
@@ -61,6 +63,8 @@ export class Rendezvous implements LinkHandler {
   #filling: Timer | undefined
   #round: Timer | undefined
   #unsubscribe: (() => void) | undefined
+  /** Monotonic ms. */
+  #neededUntil = Number.POSITIVE_INFINITY
   #stopped = false
 
   constructor(components: RendezvousComponents) {
@@ -86,14 +90,31 @@ export class Rendezvous implements LinkHandler {
       meet: (peer, pattern) => exchange.send(peer, LISTING_FRAME.meet, encodeMeet(pattern), false)
     })
     links.register(this)
-    whenNeeded(membership, (isNeeded) => isNeeded && this.#activate())
+    whenNeeded(membership, (isNeeded) => this.#need(isNeeded ? Number.POSITIVE_INFINITY : LINGER_MS))
   }
 
-  #activate(): void {
+  #need(ms: number): void {
+    const { clock } = this.#c
+    this.#neededUntil = clock.monotonic() + ms
     if (this.active || this.#stopped) return
-    const { membership, clock } = this.#c
     this.active = this.#c.view.isMeshCrowded = true
     this.#filling = clock.after(HOLD_MS, () => this.#filled())
+    for (const { pattern } of this.#patterns.values()) {
+      this.#listen(pattern, 'need')
+      void this.#own.include(pattern)
+    }
+    if (this.#unsubscribe === undefined) this.#begin()
+  }
+
+  /** The withdrawal makes both sides unpin each other in the following rounds. */
+  #deactivate(): void {
+    for (const { pattern } of this.#patterns.values()) this.#listen(pattern, 'release')
+    this.active = this.#c.view.isMeshCrowded = false
+    void this.#own.withdraw()
+  }
+
+  #begin(): void {
+    const { membership, clock } = this.#c
     this.#unsubscribe = membership.subscribe((event) => {
       if (event.kind !== 'member-down') return
       const { peer } = event.member.record
@@ -102,17 +123,15 @@ export class Rendezvous implements LinkHandler {
       // Unpinning changes the view, which must not happen while the view reports another change.
       else if (event.reason !== 'replaced') clock.endOfIteration(() => this.#publishers.remove(peer))
     })
-    for (const { pattern } of this.#patterns.values()) {
-      this.#listen(pattern, 'need')
-      void this.#own.include(pattern)
-    }
     clock.endOfIteration(() => this.#review())
   }
 
   #review(): void {
     if (this.#stopped) return
-    this.#round = this.#c.clock.after(ROUND_MS, () => this.#review())
-    this.#exchange.compare()
+    const { clock } = this.#c
+    this.#round = clock.after(clock.align?.(ROUND_MS) ?? ROUND_MS, () => this.#review())
+    if (this.active && clock.monotonic() >= this.#neededUntil) this.#deactivate()
+    if (this.active) this.#exchange.compare()
     this.#own.review()
     this.#subscribers.review()
     this.#publishers.review()
@@ -217,7 +236,8 @@ export class Rendezvous implements LinkHandler {
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     if (this.#stopped) return
-    this.#activate()
+    // A frame can overtake the news of a crowded view. Later ones must not keep the nodes active in turn.
+    if (this.#unsubscribe === undefined) this.#need(LINGER_MS)
     if (kind === LISTING_FRAME.met) this.#subscribers.met(link.peer)
     else if (kind === LISTING_FRAME.meet) {
       const pattern = decodeMeet(body)

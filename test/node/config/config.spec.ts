@@ -118,7 +118,7 @@ describe('configuration of a node', () => {
       /^limits\.messageBytes must be a whole number of bytes/
     ],
     [{ limits: { messageBytes: 0.5 } }, 'limits.messageBytes', /whole number/],
-    [{ limits: { members: 5_001 } }, 'limits.members', /from 1 to 5_000/],
+    [{ limits: { members: 5_001 } }, 'limits.members', /from 1 to 5000/],
     [{ observability: { tracing: { sample: 2 } } }, 'observability.tracing.sample', /a number from 0 to 1, not 2$/],
     [{ observability: { tracing: { exporter: 'localhost:4318' } } }, 'observability.tracing.exporter', /a collector/],
     [

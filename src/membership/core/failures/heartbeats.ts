@@ -63,11 +63,10 @@ function roundOf(view: MembershipView, contacts: number): { slots: number; perio
 export function expectHeartbeat(view: MembershipView, contact: Contact, next: number): void {
   const tick = tickInterval(view.options)
   const { slots, period } = roundOf(view, view.contacts.size)
-  // A node with few contacts would be slow to notice its own isolation if they all had many.
-  const wait = Math.min(next, Math.max(SPARSE_SLOTS.max, view.sparse ? 0 : slots + 1) * period)
+  // A contact with more peers or a longer timeout must not slow down this node's detection.
+  const wait = Math.min(next, (view.sparse ? SPARSE_SLOTS.max : slots) * period)
   const due = view.steady + wait
   contact.heartbeatDue = view.now + next
-  contact.heartbeatAt = view.steady
   contact.pingAt = due + tick
   contact.excusedUntil = due - tick - pingInterval(view)
 }

@@ -17,8 +17,6 @@ export class Contact {
   heartbeatDue = Number.POSITIVE_INFINITY
   /** It has been late, and counts as slow until this monotonic time. */
   slowUntil = Number.NEGATIVE_INFINITY
-  /** When its latest heartbeat arrived, in steady ms. */
-  heartbeatAt = Number.NEGATIVE_INFINITY
   /** Its silence does not count before this steady time, because its next heartbeat is not due. */
   excusedUntil = Number.NEGATIVE_INFINITY
   /** Bytes have arrived after this steady time, although perhaps no whole frame. */

@@ -1,7 +1,6 @@
 /** A member's key-value entries, ordered by version. */
 
 import type { DeltaEntry } from '../../../../protocols/overlay/messages.ts'
-import { LastWriterWins } from '../../../base/core/last-writer-wins.ts'
 import type { Entry } from '../types.ts'
 import { estimateSize, utf8Length } from './encoded-size.ts'
 
@@ -17,15 +16,16 @@ export class EntryLog {
   floor = 0
   /** Bytes of the live entries, estimated. */
   bytes = 0
-  readonly #live = new LastWriterWins<Entry>((entry, other) => entry.version > other.version)
-  readonly #tombstones = new Map<string, { entry: Entry; at: number }>()
+  readonly #live = new Map<string, Entry>()
+  /** Most members have none, and a view holds thousands of logs. */
+  #tombstones: Map<string, { entry: Entry; at: number }> | undefined
   /** In version order while `#sorted` is true. Superseded entries are removed once they make up half of it. */
   #order: Entry[] = []
   #sorted = true
 
   /** Without tombstones. */
   get live(): ReadonlyMap<string, Entry> {
-    return this.#live.winners
+    return this.#live
   }
 
   /** Whether the log stays within both limits if `entry` replaces its key's current value. */
@@ -37,11 +37,11 @@ export class EntryLog {
 
   /** Stores the entry if it is the newest for its key. Otherwise returns undefined. */
   put(entry: Entry | DeltaEntry, now: number): { before: Entry | undefined } | undefined {
-    const tombstone = this.#tombstones.get(entry.key)?.entry
-    if (tombstone !== undefined && tombstone.version >= entry.version) return undefined
-    const before = this.#live.put(entry)
-    if (before === entry) return undefined
-    this.#tombstones.delete(entry.key)
+    const before = this.#live.get(entry.key)
+    const latest = before ?? this.#tombstones?.get(entry.key)?.entry
+    if (latest !== undefined && latest.version >= entry.version) return undefined
+    this.#live.set(entry.key, entry)
+    this.#tombstones?.delete(entry.key)
     if (before !== undefined) this.bytes -= sizeOf(before)
     if (entry.value === undefined) this.#addTombstone(entry, now)
     else this.bytes += sizeOf(entry)
@@ -54,7 +54,7 @@ export class EntryLog {
     const entry = this.live.get(key)
     if (entry !== undefined) this.bytes -= sizeOf(entry)
     this.#live.delete(key)
-    this.#tombstones.delete(key)
+    this.#tombstones?.delete(key)
     return entry
   }
 
@@ -68,7 +68,7 @@ export class EntryLog {
 
   /** Expires the tombstones created before `moment` (monotonic ms). */
   forget(moment: number): void {
-    for (const { entry, at } of this.#tombstones.values()) {
+    for (const { entry, at } of this.#tombstones?.values() ?? []) {
       if (at >= moment) return
       this.#forget(entry)
     }
@@ -76,12 +76,13 @@ export class EntryLog {
 
   #addTombstone(entry: Entry, now: number): void {
     this.#live.delete(entry.key)
+    this.#tombstones ??= new Map()
     this.#tombstones.set(entry.key, { entry, at: now })
     if (this.#tombstones.size > MAX_TOMBSTONES) this.#forget(this.#tombstones.values().next().value!.entry)
   }
 
   #forget({ key, version }: Entry): void {
-    this.#tombstones.delete(key)
+    this.#tombstones?.delete(key)
     this.floor = Math.max(this.floor, version)
   }
 
@@ -90,14 +91,14 @@ export class EntryLog {
     this.#order.push(entry)
     // A full log transfer can add thousands of older versions after newer ones, so sort lazily on read.
     if (last !== undefined && last.version > entry.version) this.#sorted = false
-    const keys = this.live.size + this.#tombstones.size
+    const keys = this.live.size + (this.#tombstones?.size ?? 0)
     if (this.#order.length > 32 && this.#order.length > 2 * keys) {
       this.#order = this.#order.filter((e) => this.#isCurrent(e))
     }
   }
 
   #isCurrent(entry: Entry): boolean {
-    return this.live.get(entry.key) === entry || this.#tombstones.get(entry.key)?.entry === entry
+    return this.live.get(entry.key) === entry || this.#tombstones?.get(entry.key)?.entry === entry
   }
 
   #firstAfter(version: number): number {

@@ -67,7 +67,7 @@ export class MembershipView {
   slowUntil = Number.NEGATIVE_INFINITY
   /** Cached by `hashOf`. A received delta, an event, a flush and leaving clear it, which covers every change. */
   hash: number | undefined
-  /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
+  /** The view may be incomplete because it is or has recently been full. Peers send a full view no new members except themselves. */
   partial = false
   /** When the view was last full, in steady ms. It is infinite once a member's entries have not fitted. */
   fullAt = Number.NEGATIVE_INFINITY
@@ -95,6 +95,8 @@ export class MembershipView {
     usedAt: () => Number.NEGATIVE_INFINITY
   }
   #flushAsked = false
+  /** When a member last changed, in monotonic ms. */
+  #emittedAt = 0
 
   constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
     this.own = new MemberEntry(self, { refutation: 0, state: 'alive' }, 0)
@@ -148,6 +150,7 @@ export class MembershipView {
 
   emit(event: MembershipEvent): void {
     this.hash = undefined
+    this.#emittedAt = this.now
     this.sink.push({ kind: 'emit', event })
   }
 
@@ -247,10 +250,11 @@ export class MembershipView {
     return true
   }
 
-  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. */
-  sweep(): void {
+  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. `previous` is the time of the last sweep. */
+  sweep(previous: number): void {
     const moment = this.now - this.options.retention
     this.own.log.forget(moment)
+    if (this.#emittedAt < previous - this.options.retention) return
     const dead: MemberEntry[] = []
     for (const member of this.known.values()) {
       member.log.forget(moment)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { LastWriterWins } from '../../../src/base/core/last-writer-wins.ts'
+import { LastWriterWins } from '../../src/gossip/core/last-writer-wins.ts'
 
 const write = fc.record({ key: fc.constantFrom('a', 'b', 'c'), at: fc.nat(9), by: fc.nat(9) })
 const outranks = (a: { at: number; by: number }, b: { at: number; by: number }): boolean => {

@@ -1,6 +1,6 @@
 /**
  * A last-writer-wins map. Replicas that have seen the same writes agree, regardless of arrival order, provided they use
- * the same `outranks`. Membership ranks writes by version, and gossip maps by timestamp.
+ * the same `outranks`.
  */
 export class LastWriterWins<Write extends { readonly key: string }> {
   readonly #winners = new Map<string, Write>()
