@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 
-const nodes = (count: number, options = {}) => Array.from({ length: count }, () => ({ logger: false as const, ...options }))
+const nodes = (count: number, options = {}) =>
+  Array.from({ length: count }, () => ({ logger: false as const, ...options }))
 
 describe('a view that is smaller than the mesh', () => {
   it('joins through a node that knows many more members, and is not refused', async () => {
-    await using mesh = await createMesh({ nodes: [...nodes(14), ...nodes(1, { limits: { members: 3 } })], ready: false })
+    await using mesh = await createMesh({
+      nodes: [...nodes(14), ...nodes(1, { limits: { members: 3 } })],
+      ready: false
+    })
     await mesh.advance(5_000)
     await mesh.restart(14)
     const device = mesh.nodes[14]!
@@ -22,11 +26,16 @@ describe('a view that is smaller than the mesh', () => {
   it('sends about as little as a whole view while the mesh is idle [slow]', async () => {
     const bytes: number[] = []
     for (const members of [5_000, 14]) {
-      await using mesh = await createMesh({ nodes: nodes(18, { limits: { members }, overlay: { type: 'hyparview' } }), ready: false })
+      await using mesh = await createMesh({
+        nodes: nodes(18, { limits: { members }, overlay: { type: 'hyparview' } }),
+        ready: false
+      })
       await mesh.advance(90_000)
       mesh.trace.lines.length = 0
       await mesh.advance(120_000)
-      const frames = mesh.trace.lines.map((line) => line.split(' ')).filter((fields) => fields[4]!.includes('/overlay/'))
+      const frames = mesh.trace.lines
+        .map((line) => line.split(' '))
+        .filter((fields) => fields[4]!.includes('/overlay/'))
       bytes.push(frames.reduce((sum, fields) => sum + Number(fields[5]), 0))
     }
     assert.ok(bytes[1]! < 3 * bytes[0]!, bytes.join(' and '))

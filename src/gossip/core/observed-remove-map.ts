@@ -9,8 +9,8 @@ import {
 } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapCensus, MapChange, MapDigest } from '../../../protocols/gossip/messages.ts'
 import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
-import { LastWriterWins } from './last-writer-wins.ts'
 import { CausalContext, generationOf, rangesOf } from './causal-context.ts'
+import { LastWriterWins } from './last-writer-wins.ts'
 
 type Digest = Pick<MapDigest, 'sums' | 'floor' | 'seen' | 'rest'>
 type Census = Pick<MapCensus, 'buckets' | 'extent' | 'floor' | 'seen'>

@@ -25,6 +25,8 @@ const DEAD_MEMBER_DELAY = 20
  */
 const PROBE_INTERVALS = 2
 const IDLE_PROBE_INTERVALS = 30
+/** A full view dials a bootstrap peer that it does not hold about every half hour. */
+const FULL_VIEW_BOOTSTRAP_CHANCE = 1 / 180
 /** Connections that a node keeps while it postpones the full mesh. They carry gossip and failure detection. */
 const SURGE_CONTACTS = 3
 /**
@@ -122,12 +124,12 @@ export class DialScheduler {
   bootstrap(addresses: readonly string[]): void {
     const view = this.#view
     this.#addresses = addresses
-    // A full view cannot tell whether a bootstrap peer is in its mesh, so it treats that dial as a probe.
-    const skips = view.sparse && view.room === 0 && !this.#isSeeking && !this.#isProbeDue(1)
+    // A full view may have left out a live bootstrap peer. Each dial would make both ends evict a member.
+    const skips = view.sparse && view.room === 0 && !this.#isSeeking && !this.#isProbeDue(FULL_VIEW_BOOTSTRAP_CHANCE)
     const open = addresses.filter((address) => {
-      if (skips && !this.#unreached.has(address)) return false
       if (isOwnAddress(address, view.own.record.addresses)) return false
       const peer = this.#peerAt(address)
+      if (skips && !this.#unreached.has(address) && !view.known.has(peer ?? '')) return false
       if (peer === undefined) return true
       // In a sparse overlay, skip live members. Otherwise every node would stay connected to the bootstrap peers.
       const known = view.sparse && view.contacts.size > 0 && view.known.get(peer)?.isLive === true
@@ -267,7 +269,7 @@ export class DialScheduler {
     // The interval goes on when a probe is skipped, or all nodes would dial at the moment they learn of a death.
     this.#probedAt = steady
     this.#jitter = 0.75 + 0.5 * random()
-    if (!this.#isProbeDue(PROBE_INTERVALS)) return
+    if (!this.#isProbeDue(PROBE_INTERVALS / IDLE_PROBE_INTERVALS)) return
     // A full view takes no news of other members, so only a dial shows that a partition has healed.
     const isProbed = (member: MemberEntry): boolean =>
       member.isLive || (this.#view.room === 0 && member.state === 'dead')
@@ -276,11 +278,11 @@ export class DialScheduler {
     if (chosen !== undefined) this.#dial(chosen.peer, this.#attempt(chosen.peer, 0), this.#dials)
   }
 
-  /** The caller asks once in that many bootstrap intervals. */
-  #isProbeDue(intervals: number): boolean {
+  /** `chance` applies while no former contact is dead. */
+  #isProbeDue(chance: number): boolean {
     const { known, random } = this.#view
     const hasLostContact = Iterator.from(this.#remembered).some((peer) => known.get(peer)?.state === 'dead')
-    return hasLostContact || random() < intervals / IDLE_PROBE_INTERVALS
+    return hasLostContact || random() < chance
   }
 
   /**

@@ -82,5 +82,7 @@ export function isSampleDue(view: MembershipView, contact: Contact): boolean {
 function maxAgeInIntervals({ sparse, contacts }: MembershipView, { roundTrip, isInUse }: Contact): number {
   if (roundTrip.samples < EARLY_SAMPLES) return sparse ? SPARSE_EARLY_INTERVALS : 1
   if (isInUse) return RTT_MAX_AGE_INTERVALS
-  return sparse ? IDLE_RTT_MAX_AGE_INTERVALS : Math.max(RTT_MAX_AGE_INTERVALS, IDLE_INTERVALS_PER_CONTACT * contacts.size)
+  return sparse
+    ? IDLE_RTT_MAX_AGE_INTERVALS
+    : Math.max(RTT_MAX_AGE_INTERVALS, IDLE_INTERVALS_PER_CONTACT * contacts.size)
 }

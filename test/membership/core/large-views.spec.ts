@@ -8,7 +8,15 @@ const nameOf = (i: number): string => `member-${i}`.padEnd(52, '-')
 
 function itemOf(i: number, version = 1, state: DeltaItem['state'] = 'alive'): DeltaItem {
   const peer = nameOf(i)
-  const record = sign({ peer, name: peer, region: undefined, zone: undefined, addresses: [], incarnation: 1, expires: 2 })
+  const record = sign({
+    peer,
+    name: peer,
+    region: undefined,
+    zone: undefined,
+    addresses: [],
+    incarnation: 1,
+    expires: 2
+  })
   const log = { from: 0, to: version, done: true, full: false, floor: 0 }
   const entries = [{ key: 'agent/a/1', version, value: version }]
   return { peer, incarnation: 1, refutation: 0, state, accuser: undefined, record, ...log, entries }
