@@ -14,6 +14,9 @@ export function channelName(channel: number): string {
   return `${PUBLISH_SUBSCRIBE}/${channel}`
 }
 
+/** A gossipsub topic without messages. A node subscribes to it while some member's broadcasts cannot reach it directly. */
+export const FORWARDING_TOPIC = '/phoenix/forwarding/1.0.0'
+
 /**
  * Rate limits on gossipsub traffic. An RPC costs 1, plus 1 per message and 1 per 256 other bytes. An honest peer spends
  * about 3.2 per message, 10 per second on upkeep, and up to 400 to join or leave all channels.

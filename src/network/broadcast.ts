@@ -4,11 +4,12 @@ import { type GossipSub, gossipsub, type TopicValidatorFn, TopicValidatorResult 
 import type { Libp2p } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
 import { idOf } from '../../protocols/plumtree/codec.ts'
+import { FORWARDING_TOPIC } from '../../protocols/publish-subscribe/constants.ts'
 import type { Broadcast, Verdict } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
 import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
-import { gossipBacklog, hasGossipStream } from './patches/gossip-streams.ts'
+import { eitherSubscribes, gossipBacklog, hasGossipStream } from './patches/gossip-streams.ts'
 import { scores } from './scores.ts'
 
 /**
@@ -16,7 +17,7 @@ import { scores } from './scores.ts'
  * id hashes the payload without the hop count, so a forwarder cannot suppress a message by reusing its id.
  */
 export function gossip(limits: HostLimits, refusals: (peer: string) => number) {
-  return gossipsub({
+  const create = gossipsub({
     globalSignaturePolicy: 'StrictNoSign',
     msgIdFn: ({ data }) => unpooled(Buffer.from(idOf(data.subarray(0, -1)), 'latin1')),
     allowPublishToZeroTopicPeers: true,
@@ -26,8 +27,12 @@ export function gossip(limits: HostLimits, refusals: (peer: string) => number) {
     batchPublish: true,
     runOnLimitedConnection: true,
     maxInboundDataLength: limits.broadcastBytes,
-    ...scores(refusals)
+    // Forwarding starts and stops with the state of the connections, so it must be able to return soon.
+    pruneBackoff: 5_000,
+    ...scores(refusals, (peer) => eitherSubscribes(service, peer, FORWARDING_TOPIC))
   })
+  let service: GossipSub
+  return (components: Parameters<typeof create>[0]): GossipSub => (service = create(components))
 }
 
 const RESULTS: Readonly<Record<Verdict, TopicValidatorResult>> = {
@@ -44,6 +49,8 @@ export class GossipBroadcast implements Broadcast {
   readonly #joined = new Set<string>()
   readonly #refused: (peer: string) => void
   readonly expect: () => void
+  /** Whether every other node sends its broadcasts directly to this one. */
+  #isDirect = false
 
   /**
    * `refused` receives peers that forward forged messages. `expect` is called for each message that peers will echo.
@@ -60,8 +67,10 @@ export class GossipBroadcast implements Broadcast {
     this.#limits = limits
     this.#refused = refused
     this.expect = expect
+    gossip.topicValidators.set(FORWARDING_TOPIC, () => TopicValidatorResult.Reject)
     // Gossipsub accepts subscriptions only while running, so earlier joins are applied on start.
     libp2p.addEventListener('start', () => {
+      this.#requestForwarding()
       for (const channel of this.#joined) gossip.subscribe(channel)
     })
   }
@@ -69,6 +78,7 @@ export class GossipBroadcast implements Broadcast {
   join(channel: string): void {
     this.#joined.add(channel)
     this.#gossip.topicValidators.set(channel, this.#validate)
+    this.#requestForwarding()
     if (this.#libp2p.status === 'started') this.#gossip.subscribe(channel)
   }
 
@@ -76,6 +86,20 @@ export class GossipBroadcast implements Broadcast {
     this.#joined.delete(channel)
     this.#gossip.topicValidators.delete(channel)
     if (this.#libp2p.status === 'started') this.#gossip.unsubscribe(channel)
+    this.#requestForwarding()
+  }
+
+  setDirectPeers(peers: readonly string[] | undefined): void {
+    // Streams open with the first subscription.
+    this.#isDirect = peers?.every((peer) => this.#joined.size === 0 || hasGossipStream(this.#gossip, peer)) ?? false
+    this.#requestForwarding()
+  }
+
+  #requestForwarding(): void {
+    const isNeeded = this.#joined.size > 0 && !this.#isDirect
+    if (this.#libp2p.status !== 'started' || isNeeded === this.#gossip.getTopics().includes(FORWARDING_TOPIC)) return
+    if (isNeeded) this.#gossip.subscribe(FORWARDING_TOPIC)
+    else this.#gossip.unsubscribe(FORWARDING_TOPIC)
   }
 
   /** Gossipsub forwards only accepted messages, so a forgery stops at its author's neighbours. */

@@ -34,7 +34,7 @@ import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { openStreamsOnDemand, pauseIdleHeartbeat } from './patches/gossip-idle.ts'
-import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-streams.ts'
+import { answerRequestsOnce, catchUpMeshPeers, reopenGossipStreams } from './patches/gossip-streams.ts'
 import { shortIdentify } from './patches/identify.ts'
 import { progressGater, unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
@@ -162,6 +162,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   openStreamsOnDemand(libp2p, libp2p.services.gossip)
   reopenGossipStreams(libp2p, libp2p.services.gossip)
   answerRequestsOnce(libp2p.services.gossip)
+  catchUpMeshPeers(libp2p.services.gossip)
   const host = new Libp2pHost(libp2p, options.identity, limits, names)
   const { admission, levelCheck } = libp2p.services
   levelCheck.attach(libp2p, libp2p.services.gossip.protocols)

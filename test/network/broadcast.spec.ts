@@ -8,6 +8,7 @@ import { createLibp2p } from 'libp2p'
 import { GossipBroadcast, gossip } from '../../src/network/broadcast.ts'
 import { defaultHostLimits } from '../../src/network/limits.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
+import { catchUpMeshPeers } from '../../src/network/patches/gossip-streams.ts'
 import { LOOPBACK, Loopback, until } from './loopback.ts'
 
 /** A host that does not dial on its own. */
@@ -97,6 +98,35 @@ describe('broadcast over gossipsub', () => {
     await until(() => service.heartbeatTicks > 20)
     service.seenCache.clear()
     await until(isPaused)
+  })
+
+  it('forwards only to a node that lacks a direct connection, and catches it up', async () => {
+    const line = await Promise.all(Array.from({ length: 3 }, () => gossiping()))
+    const heard: number[][] = [[], [], []]
+    const ignore = (): void => {}
+    const broadcasts = line.map((libp2p, i) => {
+      catchUpMeshPeers(libp2p.services.gossip)
+      const broadcast = new GossipBroadcast(libp2p, libp2p.services.gossip, defaultHostLimits, ignore, ignore)
+      broadcast.onMessage = (_channel, _bytes, hops) => {
+        heard[i]!.push(hops)
+        return 'genuine'
+      }
+      broadcast.setDirectPeers([])
+      broadcast.join('news')
+      return broadcast
+    })
+    for (const i of [1, 2]) await line[i]!.dial(line[i - 1]!.getMultiaddrs())
+    await until(() => broadcasts.every((broadcast, i) => broadcast.subscribers('news').length === [1, 2, 1][i]))
+    await broadcasts[0]!.publish('news', Uint8Array.of(1))
+    await until(() => heard[1]!.length > 0)
+    assert.deepEqual(
+      (line[1]!.services.gossip as unknown as { mesh: Map<string, Set<string>> }).mesh.get('news'),
+      new Set()
+    )
+    broadcasts[2]!.setDirectPeers(undefined)
+    await until(() => heard[2]!.length > 0)
+    assert.deepEqual(heard, [[], [1], [2]])
+    await Promise.all(line.map((libp2p) => libp2p.stop()))
   })
 
   it('counts hops', async () => {

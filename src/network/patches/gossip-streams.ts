@@ -10,7 +10,16 @@ interface Internals {
   readonly streamsOutbound?: ReadonlyMap<string, { rawStream?: Stream }>
   /** Opens a stream unless the peer has one. */
   onPeerConnected?(peer: PeerId, connection: Connection): void
-  readonly mcache?: { getWithIWantCount?(id: string, peer: string): { count: number } | null }
+  readonly mcache?: {
+    getWithIWantCount?(id: string, peer: string): { count: number } | null
+    getGossipIDs(topics: Set<string>): Map<string, Uint8Array[]>
+  }
+  readonly subscriptions: ReadonlySet<string>
+  /** The peers that subscribe to each topic. */
+  readonly topics: ReadonlyMap<string, ReadonlySet<string>>
+  readonly score: { scoreCacheValidityMs: number }
+  addToMesh(peer: string, topic: string, reason: string): void
+  doEmitGossip(topic: string, peers: Set<string>, ids: Uint8Array[]): void
 }
 
 /**
@@ -39,6 +48,26 @@ export function answerRequestsOnce(gossip: GossipSub): void {
     const entry = get(id, peer)
     return entry?.count === 1 ? entry : null
   }
+}
+
+/**
+ * Forwarding starts only after a connection has failed, so a new mesh peer may lack the latest messages. Gossipsub announces
+ * them only to peers outside the mesh. It would also refuse the graft while it has the peer's earlier score in its cache.
+ */
+export function catchUpMeshPeers(gossip: GossipSub): void {
+  const internals = gossip as unknown as Internals
+  const add = internals.addToMesh.bind(gossip)
+  internals.score.scoreCacheValidityMs = 0
+  internals.addToMesh = (peer, topic, reason) => {
+    add(peer, topic, reason)
+    internals.doEmitGossip(topic, new Set([peer]), internals.mcache?.getGossipIDs(new Set([topic])).get(topic) ?? [])
+  }
+}
+
+/** Whether this node or the peer subscribes to a topic. */
+export function eitherSubscribes(gossip: GossipSub, peer: string, topic: string): boolean {
+  const { subscriptions, topics } = gossip as unknown as Internals
+  return subscriptions.has(topic) || topics.get(topic)?.has(peer) === true
 }
 
 /** Whether gossipsub can send to a peer. It drops messages while the stream is opening. */
