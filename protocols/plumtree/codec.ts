@@ -1,9 +1,17 @@
 /** Encodes and decodes Plumtree broadcast frames. */
 
+import { isUtf8 } from 'node:buffer'
 import nodeCrypto from 'node:crypto'
 import { MeshError } from '../errors.ts'
-import { ID_BYTES, MAX_ANNOUNCEMENTS, MAX_CHANNEL_BYTES, MAX_HOPS, MAX_PAYLOAD_BYTES } from './constants.ts'
-import type { Announcement } from './messages.ts'
+import {
+  ID_BYTES,
+  MAX_ANNOUNCEMENTS,
+  MAX_CHANNEL_BYTES,
+  MAX_CHANNELS,
+  MAX_HOPS,
+  MAX_PAYLOAD_BYTES
+} from './constants.ts'
+import type { Announcement, Offer } from './messages.ts'
 
 const ENTRY_BYTES = ID_BYTES + 1
 
@@ -35,8 +43,9 @@ export class Gossip {
     return this.body[0]!
   }
 
+  /** Throws `ERR_MALFORMED`. */
   get channel(): string {
-    return Buffer.from(this.body.buffer, this.body.byteOffset + 2, this.body[1]!).toString()
+    return readName(this.body.subarray(2, 2 + this.body[1]!))
   }
 
   get payload(): Uint8Array {
@@ -84,6 +93,42 @@ export function encodeGraft(id: string | undefined): Uint8Array {
 export function decodeGraft(body: Uint8Array): string | undefined {
   if (body.length !== 0 && body.length !== ID_BYTES) throw malformed('a graft')
   return body.length === 0 ? undefined : readId(body)
+}
+
+export function encodeChannels(channels: readonly string[] | undefined): Uint8Array {
+  if (channels === undefined) return NOTHING
+  const names = channels.flatMap((channel) => [Buffer.of(Buffer.byteLength(channel)), Buffer.from(channel)])
+  return Buffer.concat([Buffer.of(channels.length), ...names])
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function decodeChannels(body: Uint8Array): string[] | undefined {
+  if (body.length === 0) return undefined
+  const channels: string[] = []
+  let at = 1
+  while (at < body.length && channels.length < MAX_CHANNELS) {
+    const end = at + 1 + body[at]!
+    channels.push(readName(body.subarray(at + 1, end)))
+    at = end
+  }
+  if (at !== body.length || channels.length !== body[0]) throw malformed('a list of channels')
+  return channels
+}
+
+export function encodeOffer({ id, channel }: Offer): Uint8Array {
+  return Buffer.concat([Buffer.from(id, 'latin1'), Buffer.from(channel)])
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function decodeOffer(body: Uint8Array): Offer {
+  if (body.length < ID_BYTES || body.length > ID_BYTES + MAX_CHANNEL_BYTES) throw malformed('an offer')
+  return { id: readId(body), channel: readName(body.subarray(ID_BYTES)) }
+}
+
+/** Invalid UTF-8 would grow when it is encoded again, and the next node would blame this one for the length. */
+function readName(bytes: Uint8Array): string {
+  if (!isUtf8(bytes)) throw malformed('a channel name')
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
 }
 
 const NOTHING = new Uint8Array(0)

@@ -9,6 +9,8 @@ export const PLUMTREE = '/phoenix/plumtree/1.0.0'
 export const ID_BYTES = 16
 /** Bytes of a channel's name. */
 export const MAX_CHANNEL_BYTES = 255
+/** Maximum names in a `channels` frame. A node has 64 channels for topics and one for gossip. */
+export const MAX_CHANNELS = 128
 /** Same limit as on gossipsub. */
 export const MAX_PAYLOAD_BYTES = 2 ** 20
 /** Maximum ids in a `have` frame: about one link batch. */
@@ -30,5 +32,9 @@ export const FRAME = {
   /** Requests a payload and makes the link eager. */
   graft: 0x12,
   /** Asks for announcements instead of payloads from now on. */
-  prune: 0x13
+  prune: 0x13,
+  /** The only channels that the sender takes, or nothing if it takes all. */
+  channels: 0x14,
+  /** The id and channel of a payload that a leaf does not take. */
+  offer: 0x15
 } as const

@@ -7,3 +7,9 @@ export interface Announcement {
   /** Hops from the origin to the announcing node. */
   hops: number
 }
+
+/** A recent payload of a channel that a leaf does not take. */
+export interface Offer {
+  readonly id: string
+  readonly channel: string
+}

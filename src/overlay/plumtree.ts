@@ -1,10 +1,14 @@
 import { MeshError } from '../../protocols/errors.ts'
 import {
+  decodeChannels,
   decodeGraft,
   decodeHave,
+  decodeOffer,
+  encodeChannels,
   encodeGossip,
   encodeGraft,
   encodeHave,
+  encodeOffer,
   Gossip,
   idOf
 } from '../../protocols/plumtree/codec.ts'
@@ -33,8 +37,8 @@ export interface PlumtreeComponents {
 const STALL_MS = 2_500
 
 /**
- * Drives Plumtree over the links to overlay neighbours. Every node forwards all channels, and delivers those it has
- * joined.
+ * Drives Plumtree over the links to overlay neighbours. A node delivers the channels that it has joined, and forwards all
+ * channels unless its link is slow.
  */
 export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   readonly protocol = PLUMTREE
@@ -73,13 +77,15 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
 
   join(channel: string): void {
     this.#joined.add(channel)
+    this.#handle({ kind: 'joined', channels: this.#joined })
   }
 
   leave(channel: string): void {
     this.#joined.delete(channel)
+    this.#handle({ kind: 'joined', channels: this.#joined })
   }
 
-  /** Every neighbour carries every channel. */
+  /** Every neighbour carries every channel, or does so on request. */
   subscribers(_channel: string): string[] {
     return [...this.#neighbours]
   }
@@ -96,7 +102,7 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
       const text = `A broadcast must have 1 to ${MAX_PAYLOAD_BYTES} bytes, not ${bytes.length}.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text)
     }
-    this.#handle({ kind: 'publish', id: idOf(bytes), payload: encodeGossip(channel, bytes, 1) })
+    this.#handle({ kind: 'publish', id: idOf(bytes), payload: encodeGossip(channel, bytes, 1), channel })
   }
 
   neighbourUp(peer: string, fanout?: number): void {
@@ -120,9 +126,9 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
       case FRAME.gossip: {
         // The frame's buffer is borrowed. Copy it once, and share the copy among all pushes.
         const gossip = new Gossip(Uint8Array.from(body))
-        const { id, hops, body: payload } = gossip
+        const { id, hops, channel, body: payload } = gossip
         payload[0] = Math.min(hops + 1, 255)
-        this.#handle({ kind: 'gossip', from, id, hops, payload })
+        this.#handle({ kind: 'gossip', from, id, hops, payload, channel })
         link.consumed(body.length)
         break
       }
@@ -140,6 +146,16 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
       case FRAME.prune:
         this.#handle({ kind: 'prune', from })
         break
+      case FRAME.channels: {
+        const channels = decodeChannels(body)
+        if (this.#asked.take(from, 1, this.#clock.monotonic())) this.#handle({ kind: 'channels', from, channels })
+        break
+      }
+      case FRAME.offer: {
+        const offer = decodeOffer(body)
+        if (this.#announced.take(from, 1, this.#clock.monotonic())) this.#handle({ kind: 'offer', from, ...offer })
+        break
+      }
       default:
         throw new MeshError('ERR_PROTOCOL', `plumtree: unknown frame kind ${kind}`)
     }
@@ -171,6 +187,19 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
       case 'prune':
         this.#sendFrame(effect.to, FRAME.prune, NOTHING)
         break
+      case 'channels':
+        this.#sendFrame(effect.to, FRAME.channels, encodeChannels(effect.channels))
+        break
+      case 'offer':
+        for (const peer of effect.to) this.#sendFrame(peer, FRAME.offer, encodeOffer(effect))
+        break
+      case 'discard': {
+        // A link can hold 5 MiB, which would fill 1 Mbit/s for 40 s.
+        const link = this.#pushing.get(effect.to)
+        if (link?.progress.isSending)
+          link.abort(new MeshError('ERR_LINK_CLOSED', 'the link is too slow for its broadcasts'))
+        break
+      }
       case 'deliver':
         this.#deliver(effect.payload, effect.hops)
         break

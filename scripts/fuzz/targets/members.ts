@@ -169,6 +169,18 @@ export const members: readonly Target[] = [
     write: plumtree.encodeHave,
     values: [[{ id: 'sixteen letters!', hops: 4 }]]
   }),
+  target({
+    name: 'plumtree channels',
+    read: plumtree.decodeChannels,
+    write: plumtree.encodeChannels,
+    values: [undefined, [], ['phoenix/1', 'phoenix/2']]
+  }),
+  target({
+    name: 'plumtree offer',
+    read: plumtree.decodeOffer,
+    write: plumtree.encodeOffer,
+    values: [{ id: 'x'.repeat(16), channel: 'phoenix/1' }]
+  }),
   target({ name: 'plumtree graft', read: plumtree.decodeGraft, write: plumtree.encodeGraft, values: [undefined] }),
   target({
     name: 'detour',

@@ -40,7 +40,7 @@ export const overlay: readonly Mutant[] = [
     guarantee,
     scenario,
     file: plumtree,
-    find: "this.#sink.push({ kind: 'graft', to: peer, id })",
+    find: 'this.#sendGraft(peer, id)',
     replace: ''
   },
   {

@@ -9,7 +9,7 @@ const MAX_PER_PEER = 2_048
 /** More than a default active view has. */
 const MAX_ANNOUNCERS = 16
 
-export interface Announcer {
+interface Announcer {
   peer: string
   hops: number
 }
@@ -20,6 +20,8 @@ export interface Missing {
   readonly first: string
   /** When the first request was due. */
   readonly since: number
+  /** Whether only offers have named the payload. Their senders may be leaves, which would have to fetch it. */
+  readonly isOffered: boolean
   /** The announcer that was asked last. */
   asked?: string
   /** Distinct announcers that have not been asked yet, in arrival order. */
@@ -38,9 +40,10 @@ export class MissingPayloads {
     return due
   }
 
-  announced({ id, hops }: Announcement, peer: string, due: number): void {
+  announced({ id, hops }: Announcement, peer: string, due: number, isOffered = false): void {
     const missing = this.#missing.get(id)
-    if (missing !== undefined) {
+    if (missing?.isOffered && !isOffered) this.#forget(id, missing)
+    else if (missing !== undefined) {
       const { announcers } = missing
       if (announcers.length < MAX_ANNOUNCERS && !announcers.some((one) => one.peer === peer))
         announcers.push({ peer, hops })
@@ -49,15 +52,14 @@ export class MissingPayloads {
     const count = this.#counts.get(peer) ?? 0
     if (count >= MAX_PER_PEER || this.#missing.size >= MAX_MISSING) return
     this.#counts.set(peer, count + 1)
-    this.#missing.set(id, { due, since: due, first: peer, announcers: [{ peer, hops }] })
+    this.#missing.set(id, { due, since: due, first: peer, isOffered, announcers: [{ peer, hops }] })
   }
 
-  /** Records a payload's arrival and returns its announcers. */
-  received(id: string): readonly Announcer[] {
+  /** Records a payload's arrival, and returns its entry if it was announced. */
+  received(id: string): Missing | undefined {
     const missing = this.#missing.get(id)
-    if (missing === undefined) return NO_ANNOUNCERS
-    this.#forget(id, missing)
-    return missing.announcers
+    if (missing !== undefined) this.#forget(id, missing)
+    return missing
   }
 
   /**
@@ -75,11 +77,21 @@ export class MissingPayloads {
         this.#forget(id, missing)
         continue
       }
-      if (!mayArrive(missing)) {
-        missing.asked = missing.announcers.shift()!.peer
-        yield { id, peer: missing.asked }
-      }
+      const peer = mayArrive(missing) ? undefined : missing.announcers.shift()!.peer
+      missing.asked = peer ?? missing.asked
       missing.due = now + timeout(missing.asked)
+      if (peer !== undefined) yield { id, peer }
+    }
+  }
+
+  /** Yields, oldest first, the payloads that `peer` has announced and has not been asked for, and also `including`. */
+  *takeAll(peer: string, due: number, including?: string): Generator<string> {
+    for (const [id, missing] of this.#missing) {
+      const others = missing.announcers.filter((announcer) => announcer.peer !== peer)
+      const isOpen = !missing.isOffered && others.length < missing.announcers.length
+      if (!isOpen && id !== including) continue
+      Object.assign(missing, { announcers: others, asked: peer, due })
+      yield id
     }
   }
 
@@ -96,5 +108,3 @@ export class MissingPayloads {
     else this.#counts.set(first, left)
   }
 }
-
-const NO_ANNOUNCERS: readonly Announcer[] = []

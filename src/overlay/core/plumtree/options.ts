@@ -7,6 +7,8 @@ export interface PlumtreeOptions {
   missingTimeout: number
   /** How long to wait for one announcer before asking the next, in addition to its round trips. Default 250. */
   graftTimeout: number
+  /** Delay from an offer until its payload is requested. A tree without the leaf forms in this time. Default 4,000. */
+  offerTimeout: number
   /** How long announcements are batched. Default 50. */
   announceInterval: number
   /** The hops that a path must save to replace the current one. Default 7 (section 4). */
@@ -26,6 +28,7 @@ export interface PlumtreeOptions {
 export const PLUMTREE_DEFAULTS: Readonly<PlumtreeOptions> = {
   missingTimeout: 500,
   graftTimeout: 250,
+  offerTimeout: 4_000,
   announceInterval: 50,
   optimisationThreshold: 7,
   maxHops: 64,
