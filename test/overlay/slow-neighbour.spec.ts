@@ -183,8 +183,9 @@ describe('a broadcast topic of 2 Mbit/s beside a node at 1 Mbit/s [slow]', () =>
       assert.equal(complete(), 6)
       await mesh.advance(20_000)
       assert.equal(complete(), subscribers.length)
+      // The node needs up to 5 s, a quarter of these bytes, to notice that it is slow. Protocols add a tenth.
       const { up, down } = traffic[slow]!
-      assert.ok(down / COUNT / BYTES < (subscribes ? 1.3 : 0.15), `${down} bytes received`)
+      assert.ok(down / COUNT / BYTES < (subscribes ? 1.5 : 0.25), `${down} bytes received`)
       assert.ok(up / COUNT / BYTES < 0.15, `${up} bytes sent`)
     })
   }

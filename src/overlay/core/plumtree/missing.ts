@@ -23,7 +23,7 @@ export interface Missing {
   /** Whether only offers have named the payload. Their senders may be leaves, which would have to fetch it. */
   readonly isOffered: boolean
   /** The announcer that was asked last. */
-  asked?: string
+  asked?: string | undefined
   /** Distinct announcers that have not been asked yet, in arrival order. */
   announcers: Announcer[]
 }

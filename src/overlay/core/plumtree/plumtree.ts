@@ -34,7 +34,7 @@ export type PlumtreeEffect<P> =
   | { kind: 'prune'; to: string }
   | { kind: 'channels'; to: string; channels: readonly string[] | undefined }
   | { kind: 'offer'; to: readonly string[]; id: string; channel: string }
-  /** A leaf has pruned the link. The peer gets the payloads that are queued for it from elsewhere, if it wants them. */
+  /** A leaf no longer uses the link. The peer gets the payloads that are queued for it from elsewhere, if it wants them. */
   | { kind: 'discard'; to: string }
   /** Emitted once for each payload from another node. */
   | { kind: 'deliver'; id: string; hops: number; payload: P }
@@ -244,6 +244,8 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
       return
     }
     this.#leaves.neighbours.set(from, new Set(channels))
+    // A link that is lazy by now may still hold a backlog.
+    if (before === undefined) this.#sink.push({ kind: 'discard', to: from })
     if (channels.some((channel) => !before?.has(channel))) this.#replay(from, RECENT_MS)
   }
 
