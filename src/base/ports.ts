@@ -224,7 +224,7 @@ export interface Broadcast {
   subscribers(channel: string): string[]
   /** Signals that a message arrived by another path, and that peers will still deliver it through this medium. */
   expect?(): void
-  /** Names all other nodes of the mesh if each has a working connection with this one, and otherwise none. */
+  /** Names all other nodes of the mesh if each is connected to this one, and otherwise none. */
   setDirectPeers?(peers: readonly string[] | undefined): void
   /** The bytes that wait to be sent to a connected peer. */
   backlog?(peer: string): number

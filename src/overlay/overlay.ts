@@ -247,11 +247,10 @@ export class OverlayDriver {
     if (!sparse && since >= SETTLE_MS && this.#neighbours.active) this.#neighbours.use(undefined)
     const gossipsub = !sparse || since < SETTLE_MS
     this.broadcast.use({ gossipsub, plumtree: this.#neighbours.active }, !sparse || since < 3 * SETTLE_MS)
-    const { membership, host, links, broadcast } = this.#components
+    const { membership, host, broadcast } = this.#components
     const peers =
       sparse || membership.crowded ? undefined : Array.from(membership.members(), ({ record }) => record.peer)
-    const isUp = (peer: string): boolean => host.isConnected(peer) && links.reconnections.stateOf(peer) === 'up'
-    broadcast.setDirectPeers?.(peers?.every(isUp) ? peers : undefined)
+    broadcast.setDirectPeers?.(peers?.every((peer) => host.isConnected(peer)) ? peers : undefined)
   }
 
   #onMembership(event: MembershipEvent): void {

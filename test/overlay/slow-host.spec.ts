@@ -21,7 +21,9 @@ describe('broadcasts among real nodes [slow]', () => {
     await using mesh = await meshOf({ limits }, { limits }, { limits }, { limits })
     const [publisher, ...readers] = mesh.nodes
     const feed = await publisher.agent('feed')
-    const heard = await Promise.all(readers.map(async (node) => record((await node.agent('reader')).subscribe('feed'))))
+    const feeds = await Promise.all(readers.map(async (node) => (await node.agent('reader')).subscribe('feed')))
+    await Promise.all(feeds.map(({ ready }) => ready))
+    const heard = feeds.map((subscription) => record(subscription))
     const services = readers.map(gossipsubOf)
     const isDirect = (service: Gossipsub): boolean =>
       service.getTopics().length === 1 && service.getMeshPeers(service.getTopics()[0]!).length === 0
@@ -34,7 +36,7 @@ describe('broadcasts among real nodes [slow]', () => {
       }
     }
     let count = 0
-    // A stall of this process looks like a silent connection, and forwarding then resumes for a moment.
+    // The first publications use links, and a subscriber asks for forwarding until its streams are open.
     await until('one copy for each subscriber', async () => {
       if (!services.every(isDirect)) return false
       copies = 0
