@@ -229,11 +229,10 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   }
 
   #onPrune(from: string): void {
-    const wasLeafChild = this.#eager.has(from) && this.#leaves.neighbours.has(from)
     this.#prune(from)
-    if (!wasLeafChild) return
+    if (!this.#leaves.neighbours.has(from)) return
     this.#sink.push({ kind: 'discard', to: from })
-    this.#replay(from, RECENT_MS)
+    if (this.#leaves.isDue(`replay ${from}`, this.#now)) this.#replay(from, RECENT_MS)
   }
 
   #onChannels(from: string, channels: readonly string[] | undefined): void {
@@ -307,7 +306,9 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
 
   /** A leaf takes its payloads in order from one neighbour. Requests to several would make them all push to it. */
   #requestAll(peer: string, including?: string): void {
-    for (const other of this.#eager) if (other !== peer) this.#sendPrune(other)
+    // A lazy link may still hold the backlog of a former parent.
+    const others = this.#eager.has(peer) ? this.#eager : this.#neighbours
+    for (const other of others) if (other !== peer) this.#sendPrune(other)
     for (const id of this.#missing.takeAll(peer, this.#now + LEAF_GRAFT_MS, including)) this.#sendGraft(peer, id)
   }
 
