@@ -40,6 +40,11 @@ export class MissingPayloads {
     return due
   }
 
+  /** The oldest payload that is overdue and has not been requested. */
+  overdue(now: number): Missing | undefined {
+    return this.#missing.values().find(({ asked, since }) => asked === undefined && since <= now)
+  }
+
   announced({ id, hops }: Announcement, peer: string, due: number, isOffered = false): void {
     const missing = this.#missing.get(id)
     if (missing?.isOffered && !isOffered) this.#forget(id, missing)

@@ -181,6 +181,9 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     if (this.#seen.has(id)) {
       // A leaf's duplicates come from its change of parent.
       if (!this.#isLeaf || this.#eager.size > 1 || !this.#eager.has(from)) this.#sendPrune(from)
+      // Before the tree has formed, every neighbour queues a copy, and the announced payloads wait behind them all.
+      const isShared = this.#neighbours.some((peer) => peer !== from && this.#paths.isArriving(peer))
+      if (isShared) this.#checkBacklog(from, channel, this.#missing.overdue(this.#now))
       return
     }
     // A leaf still receives the backlog of a link that it has pruned.
@@ -188,13 +191,18 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     this.#spread(id, hops, payload, channel, from)
     this.#sink.push({ kind: 'deliver', id, hops, payload })
     const missing = this.#missing.received(id)
+    if (!this.#checkBacklog(from, channel, missing) && missing?.isOffered === false) this.#optimise(missing, hops, from)
+  }
+
+  /** Returns true if the backlog that brought a payload has made this node a leaf. `missing` is the payload that may be late. */
+  #checkBacklog(from: string, channel: string, missing: Missing | undefined): boolean {
     const isLate = missing !== undefined && missing.asked === undefined && missing.since <= this.#now
     const isWanted = this.#joined.has(channel)
     // With one neighbour, no announcement shows the delay.
     const isNeedless = !isWanted && this.#eager.size + this.#lazy.size === 1
-    if ((isLate || isNeedless) && this.#paths.isArriving(from) && this.#leaves.enter(this.#now)) {
-      this.#becomeLeaf(isWanted ? missing?.first : undefined)
-    } else if (missing !== undefined && !missing.isOffered) this.#optimise(missing, hops, from)
+    if (!(isLate || isNeedless) || !this.#paths.isArriving(from) || !this.#leaves.enter(this.#now)) return false
+    this.#becomeLeaf(isWanted ? missing?.first : undefined)
+    return true
   }
 
   /**
