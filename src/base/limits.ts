@@ -129,7 +129,7 @@ export interface Limits {
   maxCrashes: number
   /** How long an at-most-once send may wait for capacity on a link that makes no progress. Default 1,000 ms. */
   atMostOnceTimeout: number
-  /** Time allowed to look up an agent name when the membership view is partial. Default 2,000 ms. */
+  /** How long a call to an unknown name waits for news of it outside a full mesh. Default 2,000 ms. */
   resolveTimeout: number
   /** The default number of retries after the first attempt. Default 3. */
   maxRetries: number

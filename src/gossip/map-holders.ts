@@ -20,13 +20,18 @@ const DIAL_PROBABILITY = 0.1
 export class MapHolders {
   readonly #c: Components
   readonly #failed = new Map<string, Member>()
+  /** The live members that have announced any map, so that a round need not visit the whole view. */
+  readonly #announcers = new Map<string, Member>()
   #isFrozen = false
 
   /** `admits` takes the ID of a map. */
   constructor(components: Components) {
     this.#c = components
     components.membership.subscribe((event) => {
+      if (event.kind === 'entry' && event.entry.key.startsWith(ENTRY_PREFIX))
+        this.#announcers.set(event.member.record.peer, event.member)
       if (event.kind !== 'member-down') return
+      this.#announcers.delete(event.member.record.peer)
       this.#forgetGone()
       const { member, reason } = event
       const entries = new Map(member.entries.entries().filter(([key]) => key.startsWith(ENTRY_PREFIX)))
@@ -43,14 +48,14 @@ export class MapHolders {
 
   /** The other holders. Those that will probably answer soonest come first. */
   of(map: string): Holder[] {
-    const { membership, host, admits } = this.#c
+    const { host, admits } = this.#c
     const holders: Holder[] = []
     const add = (peer: string, entries: Member['entries'], isAlive: boolean): void => {
       const state = entries.get(ENTRY_PREFIX + map)?.value as ReplicaState | undefined
       if (state !== undefined && admits(peer, map)) holders.push({ peer, state, isAlive })
     }
     this.#forgetGone()
-    for (const { record, entries, state } of membership.members())
+    for (const { record, entries, state } of this.#announcers.values())
       if (!this.#failed.has(record.peer)) add(record.peer, entries, state === 'alive')
     for (const [peer, { entries }] of this.#failed) add(peer, entries, false)
     const rank = ({ peer, state, isAlive }: Holder): number =>

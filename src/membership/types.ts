@@ -20,7 +20,7 @@ export interface Membership {
    * through a sparse overlay.
    */
   readonly partial: boolean
-  /** The mesh may have more nodes than the view lists. True from reaching `limits.members` until a minute after it has room again. */
+  /** The mesh may have more nodes than the view lists, because this view or those of all its contacts have reached `limits.members`. */
   readonly crowded: boolean
   /** Calls `listener` whenever `crowded` has changed. */
   onCrowded(listener: () => void): void

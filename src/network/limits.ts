@@ -2,8 +2,10 @@ import { DEFAULT_WINDOW_BUDGET_BYTES, MAX_WINDOW_BYTES } from '../base/core/flow
 
 /** Resource limits and timeouts of a libp2p host. Times are in ms and sizes in bytes. */
 export interface HostLimits {
-  /** Connections kept before libp2p prunes them. Each takes 0.1 to 0.3 MB. Default 1,000. */
+  /** Connections kept before libp2p prunes them. Each takes 0.1 to 0.3 MB. Default 6,000, because a call may go to every member. */
   connections: number
+  /** Inbound connections whose handshake is unfinished. Default 1,000. */
+  pendingConnections: number
   /** New connections per second from one address. Default 1,000, because hosts behind one NAT may start together. */
   inboundConnectionsPerSecond: number
   /** Streams per protocol, direction and connection. Default 64. */
@@ -44,7 +46,8 @@ export interface HostLimits {
 }
 
 export const defaultHostLimits: HostLimits = {
-  connections: 1_000,
+  connections: 6_000,
+  pendingConnections: 1_000,
   inboundConnectionsPerSecond: 1_000,
   streamsPerProtocol: 64,
   channelReadBytes: MAX_WINDOW_BYTES,

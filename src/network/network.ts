@@ -142,7 +142,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     connectionManager: {
       maxConnections: limits.connections,
       inboundConnectionThreshold: limits.inboundConnectionsPerSecond,
-      maxIncomingPendingConnections: limits.connections,
+      maxIncomingPendingConnections: limits.pendingConnections,
       dialTimeout: limits.dialTimeout,
       addressDialTimeout: limits.dialTimeout,
       inboundUpgradeTimeout: limits.dialTimeout,

@@ -14,7 +14,7 @@ const STUCK_MS = 2_000
 /** A peer refuses this node if it completes this many handshakes and sends nothing, as after a revocation. */
 const MAX_CLOSES_UNHEARD = 6
 /** More than a host has connections. */
-const MAX_PEERS = 4_096
+const MAX_PEERS = 8_192
 
 const GONE = {
   left: 'has left the mesh',

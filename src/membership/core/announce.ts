@@ -46,7 +46,6 @@ export function leave(view: MembershipView): void {
   if (view.leaving || !view.ready) return
   view.leaving = true
   view.own.state = 'left'
-  view.hash = undefined
   const to = [...view.contacts.keys()]
   for (const contact of view.contacts.values()) contact.confirmed = false
   const part = { member: view.own, record: false, after: undefined, accuser: undefined }

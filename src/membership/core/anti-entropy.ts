@@ -2,6 +2,7 @@
 
 import { withMember } from '../../base/core/fingerprint.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { onAgreement } from './crowding.ts'
 import { askFor } from './dissemination.ts'
 import { hashOf } from './exchange.ts'
 import { isTransferring, trackTransfers, wouldDuplicate } from './transfers.ts'
@@ -30,8 +31,6 @@ export class AntiEntropy {
   tick(): void {
     const view = this.#view
     this.#retransmit()
-    if (view.room === 0) view.crowd(view.steady)
-    if (view.live === 0) this.#onAgreement()
     if (view.now - this.#sweptAt < view.options.retention / SWEEPS_PER_RETENTION) return
     view.sweep(this.#sweptAt)
     this.#sweptAt = view.now
@@ -43,7 +42,7 @@ export class AntiEntropy {
     const { steady, options, sparse, changedAt } = view
     const intervals = steady - changedAt < options.exchangeInterval ? CHURN_REPAIR_INTERVALS : 1
     if (sparse && steady - this.#repairedAt < intervals * options.exchangeInterval) return
-    if (hash === hashOf(view)) this.#onAgreement()
+    if (hash === hashOf(view)) onAgreement(view, contact)
     else if (wouldDuplicate(view, contact)) return
     else if (view.room === 0 || contact.isFull) this.#repairPartly(contact, withMember(hash, view.room))
     else this.#repair(contact, true)
@@ -64,14 +63,6 @@ export class AntiEntropy {
     if ((sum === contact.repairedSum && doubted.size === 0) || steady - contact.askedAt < wait) return
     contact.repairedSum = sum
     this.#repair(contact, false)
-  }
-
-  /** A view that has had room for the retention period and equals a contact's has received every member again. */
-  #onAgreement(): void {
-    const view = this.#view
-    if (!view.partial || view.room === 0 || view.steady - view.fullAt < view.options.retention) return
-    view.partial = false
-    view.sink.push({ kind: 'crowded' })
   }
 
   /** Resends unacknowledged changes and unanswered digests. */

@@ -21,6 +21,7 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
   const wasLive = before?.isLive === true && before.incarnation === item.incarnation
   const member = memberFor(view, item, from)
   if (member === undefined || item.incarnation !== member.incarnation) return
+  view.changed.add(member)
   if (item.record !== undefined && item.record.record.expires > member.record.expires) {
     member.signed = item.record
     view.queueUpdate(member.peer, { from, record: true })
@@ -103,7 +104,7 @@ function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry
   const { log } = member
   const { maxEntries, maxEntryBytes } = view.options
   if (entry.value !== undefined && !log.fits(entry, maxEntries, maxEntryBytes)) {
-    view.crowd(Number.POSITIVE_INFINITY)
+    view.fullAt = Number.POSITIVE_INFINITY
     // The new value does not fit, but the old one is stale and must go.
     const known = log.live.get(entry.key)
     if (known !== undefined && known.version < entry.version) applyEntry(view, member, { ...entry, value: undefined })

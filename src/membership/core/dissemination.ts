@@ -157,7 +157,6 @@ function settleStanding(view: MembershipView, contact: Contact, digest: Digest, 
 }
 
 export function onDelta(view: MembershipView, contact: Contact, delta: Delta): void {
-  if (delta.items.length > 0) view.hash = undefined
   for (const item of delta.items) applyItem(view, item, contact.peer)
   if (delta.last && contact.freshness === 'asked') contact.freshness = 'current'
   if (delta.last && !contact.received) {

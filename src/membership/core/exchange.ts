@@ -2,7 +2,7 @@
 
 import { BUCKETS, MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, Digest, DigestItem } from '../../../protocols/overlay/messages.ts'
-import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
+import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
 import { tierOf } from '../../base/core/locality.ts'
 import { type Part, toDeltas } from './chunks.ts'
 import { isLive, outranks, rankOf } from './view/claim.ts'
@@ -34,10 +34,14 @@ export function digestAbout(view: MembershipView, peer: string, members: Iterabl
  * whole buckets, so each is answered by itself.
  */
 export function digestsOfBuckets(view: MembershipView, peer: string, theirs: readonly number[]): Digest[] {
-  const members = Map.groupBy(view.known.values(), ({ bucket }) => bucket)
+  const ours = bucketHashes(view)
+  const differs = (bucket: number): boolean => theirs[bucket] !== 0 && theirs[bucket] !== ours[bucket]
+  const members = Map.groupBy(
+    view.known.values().filter(({ bucket }) => differs(bucket)),
+    ({ bucket }) => bucket
+  )
   const frames = [{ buckets: [] as number[], listed: [] as MemberEntry[] }]
-  for (const [bucket, hash] of bucketHashes(view).entries()) {
-    if (theirs[bucket] === 0 || theirs[bucket] === hash) continue
+  for (const bucket of ours.keys().filter(differs)) {
     const listed = members.get(bucket)?.slice(0, MAX_DIGEST_ITEMS - 2) ?? []
     if (frames.at(-1)!.listed.length + listed.length > MAX_DIGEST_ITEMS - 2) frames.push({ buckets: [], listed: [] })
     frames.at(-1)!.buckets.push(bucket)
@@ -121,29 +125,25 @@ function compare(member: MemberEntry, item: DigestItem): Part | undefined {
  * times, which does not justify a digest exchange.
  */
 export function hashOf(view: MembershipView): number {
-  if (view.hash !== undefined) return view.hash
-  let sum = hashMember(view.own)
-  for (const member of view.known.values()) if (member.isLive) sum = withMember(sum, hashMember(member))
-  view.hash = sum
-  return sum
+  for (const member of view.changed.add(view.own)) {
+    const isHeld = member === view.own || (member.isLive && view.known.get(member.peer) === member)
+    const hash = isHeld ? hashMember(member) : 0
+    view.hash = withMember(withoutMember(view.hash, member.hash), hash)
+    member.hash = hash
+  }
+  view.changed.clear()
+  return view.hash
 }
 
 /** A bucket that has only dead members is not empty, because a peer that holds them alive has to ask about them. */
 export function bucketHashes(view: MembershipView): number[] {
+  hashOf(view)
   const hashes = new Array<number>(BUCKETS).fill(0)
-  for (const member of [view.own, ...view.known.values()]) {
-    const hash = member.isLive ? 2 * (hashMember(member) % 2 ** 31) : 0
-    hashes[member.bucket] = ((hashes[member.bucket] || 1) + hash) % 2 ** 32
-  }
+  for (const { bucket, hash } of [view.own, ...view.known.values()])
+    hashes[bucket] = ((hashes[bucket] || 1) + 2 * (hash % 2 ** 31)) % 2 ** 32
   return hashes
 }
 
-function hashMember(member: MemberEntry): number {
-  const { peer, incarnation, listedExpiry, refutation, state, version, hashed } = member
-  if (hashed?.version === version && hashed.refutation === refutation && hashed.state === state) {
-    if (hashed.incarnation === incarnation && hashed.listedExpiry === listedExpiry) return hashed.hash
-  }
-  const hash = fingerprint(`${peer} ${incarnation} ${listedExpiry} ${refutation} ${rankOf(state)} ${version}`)
-  member.hashed = { incarnation, listedExpiry, refutation, state, version, hash }
-  return hash
+function hashMember({ peer, incarnation, listedExpiry, refutation, state, version }: MemberEntry): number {
+  return fingerprint(`${peer} ${incarnation} ${listedExpiry} ${refutation} ${rankOf(state)} ${version}`)
 }

@@ -5,6 +5,7 @@ import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
 import { CatchUp, confirmMember } from './catch-up.ts'
+import { reviewCrowding } from './crowding.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onBuckets, onDelta, onDigest } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
@@ -188,7 +189,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return this.#view.partial || this.#view.sparse
   }
 
-  /** True if the view is full, or has been and has not caught up since. */
+  /** True if the view may lack a part of the mesh. See `crowding.ts`. */
   get crowded(): boolean {
     return this.#view.partial
   }
@@ -290,6 +291,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#catchUp.tick()
     this.#heartbeats.tick(lag)
     this.#repair.tick()
+    reviewCrowding(view)
     this.#join.tick()
     this.#dialer.tick(lag, awaited)
     if (view.updates.size > 0) view.flush()
@@ -362,6 +364,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         break
       case 'delta':
         onDelta(view, contact, message)
+        reviewCrowding(view)
         this.#join.onDelta(contact, message)
         break
       case 'ack':

@@ -86,7 +86,7 @@ function guardListener(
       untrack()
     }
     pending.set(socket.once('close', release), release)
-    if (pending.size <= limits.connections) return
+    if (pending.size <= limits.pendingConnections) return
     const [oldest] = pending.keys()
     pending.delete(oldest!.destroy())
   })

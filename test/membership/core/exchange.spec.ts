@@ -3,6 +3,7 @@ import type { SignedRecord } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from '../../../src/membership/core/apply.ts'
 import type { MembershipEffect } from '../../../src/membership/core/effects.ts'
 import { hashOf } from '../../../src/membership/core/exchange.ts'
+import { watch } from '../../../src/membership/core/liveness.ts'
 import { withDefaults } from '../../../src/membership/core/options.ts'
 import { MembershipView } from '../../../src/membership/core/view/view.ts'
 
@@ -60,6 +61,16 @@ describe('a full view', () => {
       effects.filter(({ kind }) => kind === 'emit'),
       []
     )
+  })
+
+  it('keeps a member in doubt, so that its death is reported', () => {
+    const view = new MembershipView(record('own', 1), withDefaults({ maxMembers: 2 }), () => 0)
+    const claim = { incarnation: 1, refutation: 0, state: 'alive' as const }
+    watch(view, view.admit(record('lost', 1), claim)!)
+    view.admit(record('distant', 1), claim)
+    view.connect('new')
+    view.admit(record('new', 1), claim)
+    assert.deepEqual([...view.known.keys()], ['lost', 'new'])
   })
 
   it('prefers its zone, then its region, and distinguishes same-named zones across regions', () => {

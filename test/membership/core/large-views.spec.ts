@@ -129,6 +129,25 @@ describe('the exchange of large views', () => {
     assert.deepEqual(viewOf(a), viewOf(b))
   })
 
+  it('counts as crowded while it has its members only from a full view', () => {
+    const { network } = pair(40)
+    const start = (peer: string, maxMembers: number, through: string): SimulatedNode => {
+      network.options.membership = { ...network.options.membership, maxMembers }
+      const node = network.start(peer)
+      network.feed(node, { kind: 'sparse', sparse: true })
+      network.connect(peer, through)
+      network.run(5_000)
+      return node
+    }
+    start('device', 5, 'a')
+    const { machine } = start('new', 5_000, 'device')
+    assert.ok(machine.crowded && [...machine.members()].length < 10)
+    network.connect('new', 'b')
+    network.run(10_000)
+    assert.ok(!machine.crowded)
+    assert.equal([...machine.members()].length, 43)
+  })
+
   it('ignores bucket hashes that it has not asked for', () => {
     const { network, a } = pair(100)
     const effects: MembershipEffect[] = []

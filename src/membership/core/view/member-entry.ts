@@ -60,10 +60,8 @@ export class MemberEntry implements Member, Claim {
   closedInContactAt = Number.NEGATIVE_INFINITY
   /** Monotonic ms when it died or left. */
   downAt = 0
-  /** Its last contribution to the view's hash, and the values that it was computed from. */
-  hashed:
-    | (Pick<MemberEntry, 'listedExpiry' | 'refutation' | 'state' | 'version' | 'incarnation'> & { hash: number })
-    | undefined
+  /** Its share of the view's hash, as of the last `hashOf`. */
+  hash = 0
 
   constructor(signed: SignedRecord, claim: Pick<Claim, 'refutation' | 'state'>, now: number) {
     this.signed = signed

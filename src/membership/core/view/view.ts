@@ -65,11 +65,12 @@ export class MembershipView {
   changedAt = Number.NEGATIVE_INFINITY
   /** A message has been late, so refutations may be late too until this monotonic time. */
   slowUntil = Number.NEGATIVE_INFINITY
-  /** Cached by `hashOf`. A received delta, an event, a flush and leaving clear it, which covers every change. */
-  hash: number | undefined
-  /** The view may be incomplete because it is or has recently been full. Peers send a full view no new members except themselves. */
+  /** The result of the last `hashOf`, and the members that may have changed since. */
+  hash = 0
+  readonly changed = new Set<MemberEntry>()
+  /** The view may lack members or entries. See `crowding.ts`. */
   partial = false
-  /** When the view was last full, in steady ms. It is infinite once a member's entries have not fitted. */
+  /** When the view itself was last full, in steady ms. It is infinite once a member's entries have not fitted. */
   fullAt = Number.NEGATIVE_INFINITY
   /** An overlay manages the connections, so members are dialled only for occasional probes. */
   sparse = false
@@ -120,13 +121,6 @@ export class MembershipView {
     return this.pinned.has(peer) ? this.live < this.#capacity(peer) : this.room > 0
   }
 
-  /** Records that the view has had to leave something out at that steady time. */
-  crowd(at: number): void {
-    this.fullAt = Math.max(this.fullAt, at)
-    if (!this.partial) this.sink.push({ kind: 'crowded' })
-    this.partial = true
-  }
-
   /** Makes the peer an ordinary member, and evicts a member if the view is then over its limit. */
   unpin(peer: string): void {
     if (this.pinned.delete(peer) && this.live > this.#capacity()) this.evict(this.#weakest()!)
@@ -149,13 +143,11 @@ export class MembershipView {
   }
 
   emit(event: MembershipEvent): void {
-    this.hash = undefined
     this.#emittedAt = this.now
     this.sink.push({ kind: 'emit', event })
   }
 
   flush(): void {
-    this.hash = undefined
     if (this.#flushAsked) return
     this.#flushAsked = true
     this.sink.push({ kind: 'flush' })
@@ -206,7 +198,8 @@ export class MembershipView {
     const member = new MemberEntry(signed, claim, this.now)
     member.evidenceAt = this.steady
     this.known.set(peer, member)
-    this.#count()
+    this.changed.add(member)
+    this.live++
     this.growth.arrived(this.own.incarnation - member.incarnation, this.steady)
     this.emit({ kind: 'member-up', member })
     return member
@@ -216,6 +209,7 @@ export class MembershipView {
   remove(member: MemberEntry, reason: Departure, verdict?: Verdict): void {
     if (!member.isLive) return
     this.live--
+    this.changed.add(member)
     this.doubted.delete(member)
     this.unconfirmed.delete(member)
     // Its version returns to 0, so a pending range of versions would be malformed.
@@ -245,7 +239,7 @@ export class MembershipView {
     }
     member.evidenceAt = this.steady
     member.isLongGone = false
-    this.#count()
+    this.live++
     this.emit({ kind: 'member-up', member })
     return true
   }
@@ -272,11 +266,6 @@ export class MembershipView {
     return pick([...this.contacts.values()].filter(accept), count, this.random)
   }
 
-  #count(): void {
-    this.live++
-    if (this.room === 0) this.crowd(this.steady)
-  }
-
   #weakest(except?: MemberEntry): MemberEntry | undefined {
     let weakest: MemberEntry | undefined
     let least = Number.POSITIVE_INFINITY
@@ -291,9 +280,13 @@ export class MembershipView {
     return weakest
   }
 
-  /** Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. */
+  /**
+   * Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. A member
+   * in doubt counts as connected, because its eviction would hide its death.
+   */
   #closeness(peer: string, { record }: SignedRecord): number {
-    return (this.pinned.has(peer) ? 8 : 0) + (this.contacts.has(peer) ? 4 : 0) - tierOf(this.own.record, record)
+    const isNear = this.contacts.has(peer) || (this.doubted.size > 0 && this.doubted.has(this.known.get(peer)!))
+    return (this.pinned.has(peer) ? 8 : 0) + (isNear ? 4 : 0) - tierOf(this.own.record, record)
   }
 }
 
