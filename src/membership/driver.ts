@@ -33,6 +33,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   onOutranked: () => void = () => {}
   /** Called after each sample of the round trip to a peer. */
   onMeasured: (peer: string) => void = () => {}
+  /** Called with the monotonic time before which a peer's silence does not count. */
+  onExcused: (peer: string, until: number) => void = () => {}
   /** The peers from earlier runs. Set it before `start`. */
   remembered: JoinPlan['remembered'] = []
   readonly #init: MembershipInit
@@ -384,6 +386,9 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         this.#isJoined = this.#machine.isJoined
         this.#joinWaiters.recheck()
         this.#recheckWaiters()
+        break
+      case 'excused':
+        this.onExcused(effect.peer, effect.until)
         break
       case 'crowded':
         this.#handle({ kind: 'set', key: NEED_KEY, value: this.crowded ? {} : undefined })

@@ -203,6 +203,7 @@ export class Services {
     const links = (this.links = createLinks(config, { ...foundation, ...security, ...later }))
     const membership = (this.membership = createMembership({ ...config, name: this.name }, { ...foundation, links }))
     reportAbsences(membership, links.reconnections)
+    membership.onExcused = (peer, until) => links.reconnections.excuse(peer, until)
     this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
     const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, membership }))
     whenNeeded(membership, (isNeeded) => (isNeeded ? directory.start() : directory.pause()))

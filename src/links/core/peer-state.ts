@@ -31,6 +31,8 @@ export interface OutageLimits {
 /** What has been heard of a peer that can resume, or of all peers together. */
 export class Contact {
   heardAt: number
+  /** An idle peer sends rare heartbeats, so its silence does not count before this time. */
+  excusedUntil = Number.NEGATIVE_INFINITY
   /** The end of the latest silence. */
   spokeAgainAt = Number.NEGATIVE_INFINITY
   /** The end of the latest absence. */
@@ -44,8 +46,13 @@ export class Contact {
     this.heardAt = now
   }
 
+  /** The time from which its silence counts. */
+  activeAt(now: number): number {
+    return Math.max(this.heardAt, Math.min(now, this.excusedUntil))
+  }
+
   heard(now: number): void {
-    if (isLongGap(this.heardAt, now, this.#limits)) this.spokeAgainAt = now
+    if (isLongGap(this.activeAt(now), now, this.#limits)) this.spokeAgainAt = now
     this.heardAt = now
     this.closesUnheard = 0
   }
@@ -53,7 +60,7 @@ export class Contact {
   /** Whether a silence has begun, or has only just ended. */
   isSilent(now: number): boolean {
     if (now - this.heardAt > this.#limits.resumeTimeout + SILENCE_GRACE_MS) return false
-    return isLongGap(this.heardAt, now, this.#limits) || now - this.spokeAgainAt < SILENCE_LINGERS_MS
+    return isLongGap(this.activeAt(now), now, this.#limits) || now - this.spokeAgainAt < SILENCE_LINGERS_MS
   }
 
   /** Whether something was heard without a long gap throughout the last failure timeout. */

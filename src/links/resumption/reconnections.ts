@@ -218,6 +218,12 @@ export class Reconnections {
     this.#contacts.get(peer)?.heard(now)
   }
 
+  /** The peer owes no frame for a while, so it counts as heard until that monotonic time. */
+  excuse(peer: string, until: number): void {
+    const contact = this.#contacts.get(peer)
+    if (contact !== undefined) contact.excusedUntil = until
+  }
+
   /** The member has entered the view, which reports no restart of a member that was outside it. */
   memberUp({ peer, incarnation }: AwaitedMember): void {
     const absence = this.#absent.get(peer)
@@ -257,7 +263,7 @@ export class Reconnections {
       const absence: Reconnection = {
         state: 'reconnecting',
         lostAt,
-        heardAt: this.#contacts.get(peer)!.heardAt,
+        heardAt: this.#contacts.get(peer)!.activeAt(lostAt),
         wasDeclaredDead: false,
         departed: undefined,
         neededAt: lostAt,

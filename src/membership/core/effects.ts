@@ -71,6 +71,8 @@ export type MembershipEffect =
   | { kind: 'progress' }
   /** The node has joined the mesh. It follows the events about the view that it joined with. */
   | { kind: 'joined' }
+  /** The peer's silence does not count before this monotonic time, because no heartbeat is due. */
+  | { kind: 'excused'; peer: string; until: number }
   /** The view has become partial, or whole again. */
   | { kind: 'crowded' }
   /** The round trip to the peer has been sampled. */

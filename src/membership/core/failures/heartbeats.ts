@@ -68,11 +68,18 @@ export function expectHeartbeat(view: MembershipView, contact: Contact, next: nu
   const due = view.steady + wait
   contact.heartbeatDue = view.now + next
   contact.pingAt = due + tick
-  contact.excusedUntil = due - tick - pingInterval(view)
+  excuse(view, contact, due - tick - pingInterval(view))
 }
 
 /** Stops waiting for the contact's heartbeat, so that its silence counts. */
 export function distrustHeartbeat(view: MembershipView, contact: Contact): void {
   contact.pingAt = Math.min(contact.pingAt, view.steady)
-  contact.excusedUntil = Math.min(contact.excusedUntil, view.steady - pingInterval(view))
+  const until = view.steady - pingInterval(view)
+  if (until < contact.excusedUntil) excuse(view, contact, until)
+}
+
+/** `until` is in steady ms. */
+function excuse(view: MembershipView, contact: Contact, until: number): void {
+  contact.excusedUntil = until
+  view.sink.push({ kind: 'excused', peer: contact.peer, until: view.now + until - view.steady })
 }
