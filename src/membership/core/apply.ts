@@ -77,7 +77,7 @@ function applyToOurselves(view: MembershipView, item: DeltaItem): void {
     return
   }
   own.refutation = item.refutation + 1
-  view.queueUpdate(own.peer, { toAllContacts: true })
+  view.queueUpdate(own.peer, { urgent: true, toAllContacts: true })
 }
 
 function applyEntries(view: MembershipView, member: MemberEntry, item: DeltaItem, from: string): void {

@@ -7,7 +7,7 @@ import { answer, bucketHashes, digestAbout, digestOf, digestsOfBuckets, hashOf, 
 import { recordDelay } from './slowness.ts'
 import { wouldDuplicate } from './transfers.ts'
 import type { Contact } from './view/contact.ts'
-import type { MembershipView } from './view/view.ts'
+import type { MembershipView, PendingUpdate } from './view/view.ts'
 
 /** Forwarding rounds that may follow each other at once. The sustained rate is one per exchange interval. */
 const FORWARD_BURST = 6
@@ -18,41 +18,44 @@ const MAX_AWAITED_BUCKETS = 2
 export function disseminate(view: MembershipView): void {
   view.flushed()
   pushOwn(view)
-  if (view.updates.size > 0 && mayForward(view)) forward(view)
+  if (view.updates.size > 0) forward(view)
 }
 
 /**
  * Forwarding an update costs every node several messages, so the rounds are rate-limited. Occasional updates go out at
- * once. Frequent ones, as in a deployment, wait for a later tick and share a round. Changes of status never wait.
+ * once. Frequent ones, as in a deployment, wait for a later tick and share a round. Urgent ones never wait.
  */
-function mayForward(view: MembershipView): boolean {
-  if (view.forwardedUntil - view.steady <= (FORWARD_BURST - 1) * view.options.exchangeInterval) return true
-  return view.updates.values().some(({ urgent, toAllContacts }) => urgent || toAllContacts)
+function forward(view: MembershipView): void {
+  const { updates, steady, options } = view
+  const hasBudget = view.forwardedUntil - steady <= (FORWARD_BURST - 1) * options.exchangeInterval
+  const due = [...updates].filter(([, { urgent }]) => hasBudget || urgent)
+  let isCharged = false
+  for (const toAll of [true, false]) {
+    const batch = due.filter(([, { toAllContacts }]) => toAllContacts === toAll)
+    const parts = batch.flatMap(([peer, update]) => take(view, peer, update))
+    if (parts.length === 0) continue
+    const source = batch.every(([, { from }]) => from === batch[0]![1].from) ? batch[0]![1].from : undefined
+    const isTarget = ({ synced, peer }: Contact): boolean => synced && peer !== source
+    const targets = toAll ? [...view.contacts.values()].filter(isTarget) : view.pick(options.fanout, isTarget)
+    sendAll(view, targets, toDeltas(parts, false))
+    isCharged ||= targets.length > 0 && batch.some(([, { urgent }]) => !urgent)
+  }
+  if (isCharged) view.forwardedUntil = Math.max(view.forwardedUntil, steady) + options.exchangeInterval
 }
 
-function forward(view: MembershipView): void {
-  const all: Part[] = []
-  const some: Part[] = []
-  const sources = new Set<string | undefined>()
-  let isPaced = true
-  for (const [peer, news] of view.updates) {
-    const member = peer === view.own.peer ? view.own : view.known.get(peer)
-    if (member === undefined) continue
-    const part: Part = { member, record: news.record, after: news.after, accuser: news.accuser }
-    ;(news.toAllContacts ? all : some).push(part)
-    if (!news.toAllContacts) sources.add(news.from)
-    if (news.urgent || news.toAllContacts) isPaced = false
-    if (member.state === 'suspect' && !news.toAllContacts) notifySuspect(view, part)
-  }
-  view.updates.clear()
-  const synced = (contact: Contact) => contact.synced
-  const source = sources.size === 1 ? [...sources][0] : undefined
-  if (all.length > 0) sendAll(view, [...view.contacts.values()].filter(synced), toDeltas(all, false))
-  const few =
-    some.length > 0 ? view.pick(view.options.fanout, (contact) => contact.synced && contact.peer !== source) : []
-  if (few.length === 0) return
-  sendAll(view, few, toDeltas(some, false))
-  if (isPaced) view.forwardedUntil = Math.max(view.forwardedUntil, view.steady) + view.options.exchangeInterval
+function take(view: MembershipView, peer: string, { record, after, accuser, toAllContacts }: PendingUpdate): Part[] {
+  view.updates.delete(peer)
+  const member = peer === view.own.peer ? view.own : view.known.get(peer)
+  if (member === undefined) return []
+  const part: Part = { member, record, after, accuser }
+  if (member.state === 'suspect' && !toAllContacts) notifySuspect(view, part)
+  return [part]
+}
+
+/** Call it at every tick. A claim that has found no budget waits no longer than that. */
+export function hastenClaims(view: MembershipView): void {
+  for (const update of view.updates.values()) update.urgent ||= update.toAllContacts || update.accuser !== undefined
+  if (view.updates.size > 0) view.flush()
 }
 
 /** Notifies a suspected member, so that it can refute the suspicion. */

@@ -7,7 +7,7 @@ import { AntiEntropy } from './anti-entropy.ts'
 import { CatchUp, confirmMember } from './catch-up.ts'
 import { reviewCrowding } from './crowding.ts'
 import { DialScheduler } from './dial-scheduler.ts'
-import { askFor, disseminate, onAck, onBuckets, onDelta, onDigest } from './dissemination.ts'
+import { askFor, disseminate, hastenClaims, onAck, onBuckets, onDelta, onDigest } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
 import type { MembershipEffect, MembershipInput } from './effects.ts'
 import { FailureDetector } from './failures/failure-detector.ts'
@@ -294,7 +294,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     reviewCrowding(view)
     this.#join.tick()
     this.#dialer.tick(lag, awaited)
-    if (view.updates.size > 0) view.flush()
+    hastenClaims(view)
   }
 
   #connected(peer: string): void {

@@ -59,7 +59,9 @@ export function applyClaim(
   if (!outranks(accepted, member)) return
   adoptClaim(view, member, accepted, accuser ?? from)
   // A node that hears a suspicion but misses its refutation reports a false death. Random forwarding misses a few.
-  view.queueUpdate(member.peer, { from, accuser, urgent: true, toAllContacts: view.sparse })
+  // A death needs no answer, so many deaths may share their messages.
+  const urgent = !view.sparse || accepted.state !== 'dead'
+  view.queueUpdate(member.peer, { from, accuser, urgent, toAllContacts: view.sparse })
 }
 
 /**
@@ -78,7 +80,7 @@ function confirm(view: MembershipView, member: MemberEntry, claim: Claim, accuse
   if (suspicion === undefined || claim.refutation !== member.refutation) return
   if (suspicion.accusers.has(accuser) || suspicion.accusers.size > CONFIRMATIONS) return
   suspicion.accusers.add(accuser)
-  view.queueUpdate(member.peer, { from, accuser, urgent: true })
+  view.queueUpdate(member.peer, { from, accuser, urgent: !view.sparse })
 }
 
 /** Suspects a member, or confirms an existing suspicion if that still shortens its timeout. */
@@ -91,7 +93,7 @@ export function accuse(view: MembershipView, member: MemberEntry): void {
   } else {
     adoptClaim(view, member, { incarnation: member.incarnation, refutation: member.refutation, state: 'suspect' }, own)
   }
-  view.queueUpdate(member.peer, { from: own, accuser: own, toAllContacts: true })
+  view.queueUpdate(member.peer, { from: own, accuser: own, urgent: true, toAllContacts: true })
 }
 
 /**

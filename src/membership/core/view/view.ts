@@ -33,7 +33,7 @@ export interface PendingUpdate {
   accuser: string | undefined
   /** Send to every contact instead of a few. Used for our own claims, and for all in a sparse overlay. */
   toAllContacts: boolean
-  /** The member's status has changed, so the update is exempt from pacing. */
+  /** The update is exempt from pacing. */
   urgent: boolean
 }
 
