@@ -76,6 +76,8 @@ export class LinkTable implements Links, LinkOwner {
   readonly #handlers = new Map<string, LinkHandler>()
   readonly #outbound = new OutboundLinkTable()
   readonly #draining: DrainingLinks
+  /** Each peer's open links that are not upkeep. Membership asks about every contact at every tick. */
+  readonly #working = new Map<string, Set<StreamLink>>()
   readonly #oversized = new OversizedLinks()
   readonly #inbound: InboundLinks
   readonly #opener: StreamOpener
@@ -154,6 +156,7 @@ export class LinkTable implements Links, LinkOwner {
     const link = new StreamLink(this, handler, peer, lane, 'outbound', transport, security)
     link.secondary = secondary
     this.#outbound.set(link)
+    this.#track(link)
     void this.#opener.open(link)
     return link
   }
@@ -280,6 +283,8 @@ export class LinkTable implements Links, LinkOwner {
     } else {
       this.#inbound.delete(link)
     }
+    const working = this.#working.get(link.peer)
+    if (working?.delete(link) && working.size === 0) this.#working.delete(link.peer)
     this.#traffic.closed(link)
     // A failure to open, such as an unsupported protocol, is not a violation by the peer.
     if (link.attached && error instanceof MeshError && REFUSALS.has(error.code)) {
@@ -309,9 +314,7 @@ export class LinkTable implements Links, LinkOwner {
   /** Monotonic time of the last non-maintenance traffic with the peer. Infinity while such a link is busy. */
   usedAt(peer: string): number {
     let at = Number.NEGATIVE_INFINITY
-    for (const link of this.linksOf(peer)) {
-      if (link.handler.upkeep !== true) at = Math.max(at, link.busy ? Number.POSITIVE_INFINITY : link.lastActive)
-    }
+    for (const link of this.#working.get(peer) ?? []) at = Math.max(at, link.busy ? Number.POSITIVE_INFINITY : link.lastActive)
     return at
   }
 
@@ -344,6 +347,10 @@ export class LinkTable implements Links, LinkOwner {
 
   // ---- opening -----------------------------------------------------------------------------------------------------
 
+  #track(link: StreamLink): void {
+    if (link.handler.upkeep !== true) this.#working.set(link.peer, (this.#working.get(link.peer) ?? new Set()).add(link))
+  }
+
   #accept(handler: LinkHandler, lane: Lane, channel: Channel, security?: LinkSecurity): void {
     const { peer } = channel
     if (this.#stopped || !this.#inbound.hasCapacity(peer)) {
@@ -356,6 +363,7 @@ export class LinkTable implements Links, LinkOwner {
     }
     const link = new StreamLink(this, handler, peer, lane, 'inbound', undefined, security)
     this.#inbound.add(link)
+    this.#track(link)
     const isResumable = channel.protocol.endsWith(RESUMABLE)
     if (isResumable) this.reconnections.met(peer, true)
     link.attach(isResumable ? this.reconnections.channels.accept(channel) : channel)

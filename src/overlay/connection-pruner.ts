@@ -35,13 +35,18 @@ export class ConnectionPruner {
     this.#components = components
   }
 
+  /** A notice holds for one connection. A peer that saw the next one close without a notice would suspect this node. */
+  disconnected(peer: string): void {
+    this.#idle.delete(peer)
+    this.#parting.delete(peer)
+  }
+
   review(): void {
     const { host, membership, clock, neighbours } = this.#components
     const now = clock.monotonic()
     const connected = new Set(host.connected())
-    for (const peer of this.#idle.keys()) if (!connected.has(peer)) this.#idle.delete(peer)
     for (const [peer, reviews] of this.#parting) {
-      const isWanted = !connected.has(peer) || this.#isKept(peer) || this.#wasUsed(peer, now)
+      const isWanted = this.#isKept(peer) || this.#wasUsed(peer, now)
       if (isWanted || reviews === 1) this.#parting.delete(peer)
       else this.#parting.set(peer, reviews - 1)
       if (isWanted || reviews > 1) continue

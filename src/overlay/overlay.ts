@@ -117,6 +117,7 @@ export class OverlayDriver {
   }
 
   disconnected(peer: string): void {
+    this.#pruner.disconnected(peer)
     this.#neighbours.handle({ kind: 'unreachable', peer })
   }
 

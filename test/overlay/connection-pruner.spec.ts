@@ -22,7 +22,7 @@ function pruning(peers: string[]) {
   const runUntil = (second: number): void => {
     for (; state.now <= second * 1_000; state.now += 1_000) pruner.review()
   }
-  return { state, runUntil }
+  return { state, runUntil, pruner }
 }
 
 describe('ConnectionPruner', () => {
@@ -31,6 +31,14 @@ describe('ConnectionPruner', () => {
     runUntil(60)
     assert.deepEqual(state.notices, ['a 30', 'b 30', 'c 31'])
     assert.deepEqual(state.closes, ['a 35', 'b 35', 'c 36'])
+  })
+
+  it('gives a new notice for a connection that has replaced the notified one', () => {
+    const { state, runUntil, pruner } = pruning(['a'])
+    runUntil(33)
+    pruner.disconnected('a')
+    runUntil(80)
+    assert.deepEqual([state.notices, state.closes], [['a 30', 'a 64'], ['a 69']])
   })
 
   it('starts again if the connection is used after the notice', () => {
