@@ -153,7 +153,7 @@ export class HolderSearch {
     if (search.found.values().every((peer) => this.#stateOf(peer) === 'opening')) await this.#checkStored(signal)
   }
 
-  /** Full views drop a failed node before they declare it dead, so only the directory may remember its stored copy. */
+  /** A failed node may have been in no view of this part of the mesh, so only the directory may remember its stored copy. */
   async #checkStored(signal: AbortSignal): Promise<void> {
     const { directory } = this.#c
     const key = directoryKeyOf(this.#map, 'stored-map')

@@ -47,6 +47,9 @@ export class RateLimitDriver implements LinkHandler {
     this.#stored = new StoredBuckets(components.store, components.clock)
     components.links.register(this)
     this.#leave = components.membership.subscribe((event) => this.#onMembership(event))
+    components.membership.onCrowded(() => {
+      for (const limit of this.#limits.values()) limit.checkJoined()
+    })
     components.authority.onChange((cause) => {
       if (cause === 'rules' || components.authority.policy.covers('limit')) this.#review()
     })
@@ -142,10 +145,8 @@ export class RateLimitDriver implements LinkHandler {
       // The limit must know of an absence before it meets the participants that have started meanwhile.
       limit.checkJoined()
       this.#sync(limit, new Map([[peer, this.#admits(peer, limit.definition.id) ? readRateEntry(value) : undefined]]))
-    } else if (event.kind === 'member-up') {
-      this.#hasHadPeers = true
-      if (this.#components.membership.crowded) for (const limit of this.#limits.values()) limit.checkJoined()
-    } else if (event.kind === 'member-down') {
+    } else if (event.kind === 'member-up') this.#hasHadPeers = true
+    else if (event.kind === 'member-down') {
       const { peer } = event.member.record
       const crashed = event.reason === 'replaced' || event.member.endedInContact === true
       for (const limit of this.#limits.values()) {
