@@ -4,7 +4,6 @@ import { withMember } from '../../base/core/fingerprint.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { onAgreement } from './crowding.ts'
 import { askFor } from './dissemination.ts'
-import { hashOf } from './exchange.ts'
 import { isTransferring, trackTransfers, wouldDuplicate } from './transfers.ts'
 import type { Contact } from './view/contact.ts'
 import type { MembershipView } from './view/view.ts'
@@ -42,7 +41,7 @@ export class AntiEntropy {
     const { steady, options, sparse, changedAt } = view
     const intervals = steady - changedAt < options.exchangeInterval ? CHURN_REPAIR_INTERVALS : 1
     if (sparse && steady - this.#repairedAt < intervals * options.exchangeInterval) return
-    if (hash === hashOf(view)) onAgreement(view, contact)
+    if (hash === view.known.hash) onAgreement(view, contact)
     else if (wouldDuplicate(view, contact)) return
     else if (view.room === 0 || contact.isFull) this.#repairPartly(contact, withMember(hash, view.room))
     else this.#repair(contact, true)

@@ -21,7 +21,7 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
   const wasLive = before?.isLive === true && before.incarnation === item.incarnation
   const member = memberFor(view, item, from)
   if (member === undefined || item.incarnation !== member.incarnation) return
-  view.changed.add(member)
+  view.known.touch(member)
   if (item.record !== undefined && item.record.record.expires > member.record.expires) {
     member.signed = item.record
     view.queueUpdate(member.peer, { from, record: true })

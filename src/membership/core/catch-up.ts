@@ -77,7 +77,7 @@ export function unconfirm(view: MembershipView, member: MemberEntry, isStale = t
   member.isStale ||= isStale
   view.unconfirmed.add(member)
   view.confirmedAt = view.steady
-  view.changed.add(member)
+  view.known.touch(member)
 }
 
 /** The member, or a peer that has a confirmed record of it, has spoken since this node's return. */
@@ -86,6 +86,6 @@ export function confirmMember(view: MembershipView, member: MemberEntry): void {
   member.isConfirmed = true
   member.isStale = false
   view.confirmedAt = view.steady
-  view.changed.add(member)
+  view.known.touch(member)
   if (view.unconfirmed.size === 0) view.sink.push({ kind: 'progress' })
 }

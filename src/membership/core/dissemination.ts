@@ -3,7 +3,7 @@
 import type { Ack, Delta, Digest, OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
-import { answer, bucketHashes, digestAbout, digestOf, digestsOfBuckets, hashOf, isAnsweredInFull } from './exchange.ts'
+import { answer, digestAbout, digestOf, digestsOfBuckets, isAnsweredInFull } from './exchange.ts'
 import { recordDelay } from './slowness.ts'
 import { wouldDuplicate } from './transfers.ts'
 import type { Contact } from './view/contact.ts'
@@ -139,7 +139,7 @@ export function onDigest(view: MembershipView, contact: Contact, digest: Digest,
   view.sink.push({ kind: 'progress' })
   // A node that knows no third member has nothing to send beyond the listed ones.
   const hasOthers = view.known.size > Number(view.known.has(contact.peer))
-  const differs = digest.hash !== undefined && digest.hash !== hashOf(view) && hasOthers
+  const differs = digest.hash !== undefined && digest.hash !== view.known.hash && hasOthers
   const deltas = answer(view, digest, contact.inFlight, !differs && !digest.more)
   if (digest.complete) settleStanding(view, contact, digest, isJoined)
   const last = deltas.at(-1)
@@ -147,7 +147,7 @@ export function onDigest(view: MembershipView, contact: Contact, digest: Digest,
     last.standing = contact.standing
     contact.wasToldJoining = !isJoined
   }
-  sendAll(view, [contact], differs ? [...deltas, { kind: 'buckets', hashes: bucketHashes(view) }] : deltas)
+  sendAll(view, [contact], differs ? [...deltas, { kind: 'buckets', hashes: view.known.bucketHashes() }] : deltas)
   if (digest.reply && !wouldDuplicate(view, contact)) askFor(view, contact, false)
 }
 

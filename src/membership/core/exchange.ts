@@ -1,11 +1,10 @@
 /** Scuttlebutt reconciliation: builds the digests of a view, and computes the deltas that a peer lacks. */
 
-import { BUCKETS, MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
+import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, Digest, DigestItem } from '../../../protocols/overlay/messages.ts'
-import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
 import { tierOf } from '../../base/core/locality.ts'
 import { type Part, toDeltas } from './chunks.ts'
-import { isLive, outranks, rankOf } from './view/claim.ts'
+import { isLive, outranks } from './view/claim.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -14,7 +13,7 @@ const LISTED_MEMBERS = 16
 
 /** Asks `peer` for the whole view. A large view sends only its hash at first. */
 export function digestOf(view: MembershipView, peer: string, reply: boolean): Digest {
-  if (view.known.size > LISTED_MEMBERS) return { ...digestAbout(view, peer), reply, complete: true, hash: hashOf(view) }
+  if (view.known.size > LISTED_MEMBERS) return { ...digestAbout(view, peer), reply, complete: true, hash: view.known.hash }
   return { ...digestAbout(view, peer, view.known.values()), reply, complete: true, buckets: undefined }
 }
 
@@ -34,15 +33,10 @@ export function digestAbout(view: MembershipView, peer: string, members: Iterabl
  * whole buckets, so each is answered by itself.
  */
 export function digestsOfBuckets(view: MembershipView, peer: string, theirs: readonly number[]): Digest[] {
-  const ours = bucketHashes(view)
-  const differs = (bucket: number): boolean => theirs[bucket] !== 0 && theirs[bucket] !== ours[bucket]
-  const members = Map.groupBy(
-    view.known.values().filter(({ bucket }) => differs(bucket)),
-    ({ bucket }) => bucket
-  )
   const frames = [{ buckets: [] as number[], listed: [] as MemberEntry[] }]
-  for (const bucket of ours.keys().filter(differs)) {
-    const listed = members.get(bucket)?.slice(0, MAX_DIGEST_ITEMS - 2) ?? []
+  for (const [bucket, hash] of view.known.bucketHashes().entries()) {
+    if (theirs[bucket] === 0 || theirs[bucket] === hash) continue
+    const listed = view.known.inBucket(bucket).slice(0, MAX_DIGEST_ITEMS - 2)
     if (frames.at(-1)!.listed.length + listed.length > MAX_DIGEST_ITEMS - 2) frames.push({ buckets: [], listed: [] })
     frames.at(-1)!.buckets.push(bucket)
     frames.at(-1)!.listed.push(...listed)
@@ -91,13 +85,10 @@ function* lacking(view: MembershipView, digest: Digest): Generator<Part> {
     const part = member?.isConfirmed ? compare(member, item) : undefined
     if (part !== undefined) yield part
   }
-  if (!complete || room === 0 || buckets?.length === 0) return
-  const requested = buckets && new Set(buckets)
+  if (!complete || room === 0) return
+  const requested = buckets ? [...new Set(buckets)].flatMap((bucket) => known.inBucket(bucket)) : [...known.values()]
   // Do not send a dead member to a peer that does not list it, or it could never be forgotten.
-  const unlisted = [...known.values()].filter(
-    ({ isLive, isConfirmed, peer, bucket }) =>
-      isLive && isConfirmed && !listed.has(peer) && requested?.has(bucket) !== false
-  )
+  const unlisted = requested.filter(({ isLive, isConfirmed, peer }) => isLive && isConfirmed && !listed.has(peer))
   const sender = { peer: '', region, zone }
   if (unlisted.length > room) unlisted.sort((a, b) => tierOf(sender, a.record) - tierOf(sender, b.record))
   yield* unlisted.slice(0, room).map(wholeOf)
@@ -118,32 +109,4 @@ function compare(member: MemberEntry, item: DigestItem): Part | undefined {
     accuser: undefined
   }
   return part.record || part.after !== undefined || outranks(member, item) ? part : undefined
-}
-
-/**
- * Hashes the status and version of all live members. Dead members are excluded because nodes forget them at different
- * times, which does not justify a digest exchange.
- */
-export function hashOf(view: MembershipView): number {
-  for (const member of view.changed.add(view.own)) {
-    const isHeld = member === view.own || (member.isLive && view.known.get(member.peer) === member)
-    const hash = isHeld ? hashMember(member) : 0
-    view.hash = withMember(withoutMember(view.hash, member.hash), hash)
-    member.hash = hash
-  }
-  view.changed.clear()
-  return view.hash
-}
-
-/** A bucket that has only dead members is not empty, because a peer that holds them alive has to ask about them. */
-export function bucketHashes(view: MembershipView): number[] {
-  hashOf(view)
-  const hashes = new Array<number>(BUCKETS).fill(0)
-  for (const { bucket, hash } of [view.own, ...view.known.values()])
-    hashes[bucket] = ((hashes[bucket] || 1) + 2 * (hash % 2 ** 31)) % 2 ** 32
-  return hashes
-}
-
-function hashMember({ peer, incarnation, listedExpiry, refutation, state, version }: MemberEntry): number {
-  return fingerprint(`${peer} ${incarnation} ${listedExpiry} ${refutation} ${rankOf(state)} ${version}`)
 }

@@ -20,7 +20,7 @@ const REFUTATION_TIMEOUTS = 0.1
 function adoptClaim(view: MembershipView, member: MemberEntry, claim: Claim, accuser: string): void {
   const wasLive = member.isLive
   const accusedByUs = member.suspicion?.accusers.has(view.own.peer) === true
-  view.changed.add(member)
+  view.known.touch(member)
   member.refutation = claim.refutation
   if (!isLive(claim.state)) {
     if (claim.state === 'left') view.remove(member, 'left')

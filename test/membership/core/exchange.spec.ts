@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import type { SignedRecord } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from '../../../src/membership/core/apply.ts'
 import type { MembershipEffect } from '../../../src/membership/core/effects.ts'
-import { hashOf } from '../../../src/membership/core/exchange.ts'
 import { watch } from '../../../src/membership/core/liveness.ts'
 import { withDefaults } from '../../../src/membership/core/options.ts'
 import { MembershipView } from '../../../src/membership/core/view/view.ts'
@@ -20,6 +19,8 @@ function viewOf(own: SignedRecord, others: readonly SignedRecord[]): MembershipV
   }
   return view
 }
+
+const hashOf = (view: MembershipView): number => view.known.hash
 
 describe('the hash of a view', () => {
   it('is equal for equal views, regardless of owner and update order [slow]', () => {

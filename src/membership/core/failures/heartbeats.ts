@@ -1,6 +1,5 @@
 /** Schedules the heartbeats that replace pings on idle connections. */
 
-import { hashOf } from '../exchange.ts'
 import { pingInterval } from '../liveness.ts'
 import { tickInterval } from '../options.ts'
 import type { Contact } from '../view/contact.ts'
@@ -45,7 +44,7 @@ export class Heartbeats {
     for (const contact of served) contact.heartbeatSlot = slot + slots
     const next = Math.ceil(this.dueAt - view.now + (slots - 1) * period)
     const to = served.map(({ peer }) => peer)
-    view.sink.push({ kind: 'send', to, message: { kind: 'heartbeat', hash: hashOf(view), next } })
+    view.sink.push({ kind: 'send', to, message: { kind: 'heartbeat', hash: view.known.hash, next } })
   }
 }
 

@@ -60,7 +60,7 @@ export class MemberEntry implements Member, Claim {
   closedInContactAt = Number.NEGATIVE_INFINITY
   /** Monotonic ms when it died or left. */
   downAt = 0
-  /** Its share of the view's hash, as of the last `hashOf`. */
+  /** Its share of the hashes of `MemberTable`. */
   hash = 0
 
   constructor(signed: SignedRecord, claim: Pick<Claim, 'refutation' | 'state'>, now: number) {

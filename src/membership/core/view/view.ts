@@ -17,6 +17,7 @@ import { Contact } from './contact.ts'
 import { Growth } from './growth.ts'
 import { IdentityConflict } from './identity-conflict.ts'
 import { MemberEntry } from './member-entry.ts'
+import { MemberTable } from './member-table.ts'
 
 /** A smaller full mesh is cheap enough to complete at once. */
 const MIN_SURGE_SIZE = 10
@@ -45,7 +46,7 @@ export class MembershipView {
   readonly own: MemberEntry
   readonly options: MembershipOptions
   readonly random: Random
-  readonly known = new Map<string, MemberEntry>()
+  readonly known: MemberTable
   readonly contacts = new Map<string, Contact>()
   /** The last settled round trip to each peer, which outlasts the connection. `at` is in monotonic ms. */
   readonly roundTrips = new BoundedMap<string, { ms: number; at: number }>(MAX_ROUND_TRIPS)
@@ -65,9 +66,6 @@ export class MembershipView {
   changedAt = Number.NEGATIVE_INFINITY
   /** A message has been late, so refutations may be late too until this monotonic time. */
   slowUntil = Number.NEGATIVE_INFINITY
-  /** The result of the last `hashOf`, and the members that may have changed since. */
-  hash = 0
-  readonly changed = new Set<MemberEntry>()
   /** The view may lack members or entries. See `crowding.ts`. */
   partial = false
   /** When the view itself was last full, in steady ms. It is infinite once a member's entries have not fitted. */
@@ -101,6 +99,7 @@ export class MembershipView {
 
   constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
     this.own = new MemberEntry(self, { refutation: 0, state: 'alive' }, 0)
+    this.known = new MemberTable(this.own)
     this.options = options
     this.random = random
   }
@@ -198,7 +197,6 @@ export class MembershipView {
     const member = new MemberEntry(signed, claim, this.now)
     member.evidenceAt = this.steady
     this.known.set(peer, member)
-    this.changed.add(member)
     this.live++
     this.growth.arrived(this.own.incarnation - member.incarnation, this.steady)
     this.emit({ kind: 'member-up', member })
@@ -209,7 +207,7 @@ export class MembershipView {
   remove(member: MemberEntry, reason: Departure, verdict?: Verdict): void {
     if (!member.isLive) return
     this.live--
-    this.changed.add(member)
+    this.known.touch(member)
     this.doubted.delete(member)
     this.unconfirmed.delete(member)
     // Its version returns to 0, so a pending range of versions would be malformed.
