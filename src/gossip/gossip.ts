@@ -325,7 +325,7 @@ export class GossipDriver implements LinkHandler {
   /** The connected members. */
   #peers(): string[] {
     const { host, membership } = this.#c
-    return host.connected().filter((peer) => ['alive', 'suspect'].includes(membership.member(peer)?.state ?? ''))
+    return Array.from(membership.members(), ({ record }) => record.peer).filter((peer) => host.isConnected(peer))
   }
 
   #listen(): void {

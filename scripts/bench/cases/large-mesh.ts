@@ -66,7 +66,7 @@ const perMember = (name: string, unit: string): Case =>
 
 export const largeMeshes: readonly Case[] = [
   ...meshCases('mesh-100', 100, { hasBaselines: true }),
-  ...meshCases('mesh-1000', 1_000, { inFlight: 20, runs: 1, joinLimit: 0.5, timeout: 1_800_000 }),
+  ...meshCases('mesh-1000', 1_000, { inFlight: 10, runs: 1, joinLimit: 0.5, timeout: 1_800_000 }),
   ...meshCases('mesh-storm', 250, { inFlight: 250, joinLimit: 0.5, allowsDepartures: true }),
   kitCase('mesh-kit-idle', FIGURES.idleBytes, kit(1_000, 0), { name: '60', job: kit(60, 0), atMost: 2 }),
   crash('bytes', FIGURES.crashBytes),

@@ -44,7 +44,8 @@ export class AntiEntropy {
     if (hash === view.known.hash) onAgreement(view, contact)
     else if (wouldDuplicate(view, contact)) return
     else if (view.room === 0 || contact.isFull) this.#repairPartly(contact, withMember(hash, view.room))
-    else this.#repair(contact, true)
+    // In a sparse overlay the contact sees differing hashes too, and asks at its own pace.
+    else this.#repair(contact, !sparse)
   }
 
   #repair(contact: Contact, reply: boolean): void {

@@ -6,7 +6,6 @@ import { PartitionProbes } from './failures/partition-probes.ts'
 import { isOwnAddress } from './join/bootstrap-list.ts'
 import type { JoinState } from './join/join-state.ts'
 import { watch } from './liveness.ts'
-import { BUSY_LAG_MS } from './options.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -27,6 +26,8 @@ const PROBE_INTERVALS = 2
 const IDLE_PROBE_INTERVALS = 30
 /** A full view dials a bootstrap peer that it does not hold about every half hour. */
 const FULL_VIEW_BOOTSTRAP_CHANCE = 1 / 180
+/** Event-loop lag above which dials run one at a time. About the CPU time of two handshakes. */
+const BUSY_LAG_MS = 40
 /** Connections that a node keeps while it postpones the full mesh. They carry gossip and failure detection. */
 const SURGE_CONTACTS = 3
 /**

@@ -64,9 +64,6 @@ const DEFAULTS: MembershipOptions = {
 
 const MAY_BE_NONE: ReadonlySet<string> = new Set(['indirectProbes', 'fanout', 'retention', 'fullMeshLimit'])
 
-/** Event-loop lag above which a node counts as busy. About the CPU time of two handshakes. */
-export const BUSY_LAG_MS = 40
-
 /** The shortest tick period in ms, which bounds how late any stage of failure detection can be. */
 export function tickInterval(options: MembershipOptions): number {
   return options.failureTimeout / 20

@@ -2,7 +2,7 @@
 
 import type { MembershipInput } from './effects.ts'
 import { pingInterval } from './liveness.ts'
-import { BUSY_LAG_MS, tickInterval } from './options.ts'
+import { tickInterval } from './options.ts'
 import type { MembershipView } from './view/view.ts'
 
 /** Ping intervals for which ticks stay fast after an event. They cover the first retries of dials and digests. */
@@ -28,7 +28,7 @@ export class Ticks {
   plan(input: MembershipInput, heartbeatAt: number, isJoined: boolean): void {
     const view = this.#view
     const { now, steady, contacts, tickOrigin } = view
-    if (!isRoutine(input) || !isJoined) this.#activeUntil = now + ACTIVE_INTERVALS * pingInterval(view)
+    if (!isRoutine(view, input) || !isJoined) this.#activeUntil = now + ACTIVE_INTERVALS * pingInterval(view)
     // An overdue tick keeps its time, because its lag is measured from there.
     if (input.kind !== 'tick' && (this.dueAt <= now || this.dueAt === Number.POSITIVE_INFINITY)) return
     let needed = now < this.#activeUntil || view.doubted.size > 0 ? now : heartbeatAt
@@ -45,8 +45,9 @@ export class Ticks {
   }
 }
 
-function isRoutine(input: MembershipInput): boolean {
-  if (input.kind === 'tick') return input.awaited !== true && input.lag <= BUSY_LAG_MS
-  if (input.kind === 'receive') return ['heartbeat', 'ping', 'pong'].includes(input.message.kind)
-  return input.kind === 'bootstrap'
+function isRoutine(view: MembershipView, input: MembershipInput): boolean {
+  if (input.kind === 'tick') return input.awaited !== true && input.lag <= tickInterval(view.options)
+  // A large mesh always changes somewhere. Its updates start no dials, and the ticks for heartbeats can forward them.
+  if (input.kind === 'receive') return view.sparse || ['heartbeat', 'ping', 'pong'].includes(input.message.kind)
+  return input.kind === 'bootstrap' || input.kind === 'flush'
 }

@@ -11,8 +11,8 @@ import type { HostCalls } from './host.ts'
 
 const HOST = new URL('./host.ts', import.meta.url)
 const NODES_PER_PROCESS = 25
-/** Each process takes over 200 MiB before its first node, so the largest meshes have more nodes in each. */
-const MAX_PROCESSES = 20
+/** Each process compiles the code again and takes over 200 MiB before its first node, so the largest meshes have more nodes in each. */
+const MAX_PROCESSES = 10
 const TIMEOUT_MS = 600_000
 const POLL_INTERVAL_MS = 250
 /** The processes that register their agents, make their calls or collect their garbage at the same time. */
