@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { Network } from './network.ts'
+import { Network, trafficUsedAt } from './network.ts'
 import { eventsOf, FAILURE_TIMEOUT } from './ring.ts'
 import { assertConverges, begin, eachSeed, names, someOf } from './seeds.ts'
 
@@ -57,15 +57,7 @@ describe('an idle node', () => {
     const { machine } = network.nodes.get('n03')!
     network.cut('n03', 'n11')
     const usedAt = network.now
-    machine.traffic = {
-      isSending: () => false,
-      isReceiving: () => false,
-      receivedFrom: () => 0,
-      isTransferring: () => false,
-      isCrowded: false,
-      movedAt: () => Number.NEGATIVE_INFINITY,
-      usedAt: (peer) => (peer === 'n11' ? usedAt : Number.NEGATIVE_INFINITY)
-    }
+    machine.traffic = trafficUsedAt((peer) => (peer === 'n11' ? usedAt : Number.NEGATIVE_INFINITY))
     // The connection is closed at the first tick after the timeout.
     network.run(1.05 * FAILURE_TIMEOUT + 20)
     assert.ok(!machine.contacts().includes('n11'))

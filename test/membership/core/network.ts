@@ -10,7 +10,7 @@ import { EventSchedule } from '../../../scripts/simulate/event-schedule.ts'
 import type { MembershipEffect, MembershipInput } from '../../../src/membership/core/effects.ts'
 import { MembershipMachine } from '../../../src/membership/core/machine.ts'
 import { type MembershipOptions, withDefaults } from '../../../src/membership/core/options.ts'
-import type { MembershipEvent } from '../../../src/membership/core/types.ts'
+import type { MembershipEvent, Traffic } from '../../../src/membership/core/types.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
 export interface NetworkOptions {
@@ -20,7 +20,7 @@ export interface NetworkOptions {
   /** Frame loss in both directions. It models full queues, since real links are reliable. */
   loss?: number
   membership?: Partial<MembershipOptions>
-  /** Drops heartbeats, so that nodes go on pinging. It is the baseline for detection times. */
+  /** Reports every connection as in use, so that nodes go on pinging. It is the baseline for detection times. */
   usesPings?: boolean
   /** All nodes tick together, as in one process. */
   alignsTicks?: boolean
@@ -99,6 +99,7 @@ export class Network {
       stalledUntil: 0,
       timer: undefined
     }
+    if (this.options.usesPings) node.machine.traffic = trafficUsedAt(() => Number.POSITIVE_INFINITY)
     if (!this.options.alignsTicks) node.machine.tickOrigin = this.now
     this.nodes.set(peer, node)
     this.feed(node, { kind: 'record', signed: sign(record) })
@@ -245,7 +246,6 @@ export class Network {
   }
 
   #send(node: SimulatedNode, to: string, message: OverlayMessage): void {
-    if (message.kind === 'heartbeat' && this.options.usesPings) return
     const frame = encodeMessage(message)
     node.framesSent++
     node.bytesSent += frame.body.byteLength
@@ -311,6 +311,12 @@ export class Network {
     if (this.#cuts.has(pair(a, b))) return true
     return this.#groups !== undefined && this.#groups.get(a) !== this.#groups.get(b)
   }
+}
+
+/** Links on which every frame arrives at once. */
+export function trafficUsedAt(usedAt: Traffic['usedAt']): Traffic {
+  const no = () => false
+  return { isSending: no, isReceiving: no, isTransferring: no, isCrowded: false, receivedFrom: () => 0, movedAt: () => -Infinity, usedAt }
 }
 
 function pair(a: string, b: string): string {

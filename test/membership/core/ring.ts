@@ -6,7 +6,7 @@ export const PEERS = names(16)
 export const FAILURE_TIMEOUT = 5_000
 
 /** A settled ring in which each node has six neighbours. The nodes tick at different times. */
-export function ring({ usesPings, ...options }: NetworkOptions): Network {
+export function ring(options: NetworkOptions): Network {
   const network = new Network({ delay: [1, 10], ...options })
   for (const peer of PEERS) {
     network.feed(network.start(peer), { kind: 'sparse', sparse: true })
@@ -16,7 +16,6 @@ export function ring({ usesPings, ...options }: NetworkOptions): Network {
     for (const step of [1, 2, 5]) network.connect(peer, PEERS[(i + step) % PEERS.length]!)
   }
   assertConverges(network, 10_000, 'at the start')
-  network.options.usesPings = usesPings
   network.run(20_000 + network.random() * 3_000)
   return network
 }
