@@ -65,7 +65,7 @@ export class Contact {
 
   /** Whether something was heard without a long gap throughout the last failure timeout. */
   isUnbroken(now: number): boolean {
-    return !isLongGap(this.heardAt, now, this.#limits) && now - this.spokeAgainAt > this.#limits.failureTimeout
+    return !isLongGap(this.activeAt(now), now, this.#limits) && now - this.spokeAgainAt > this.#limits.failureTimeout
   }
 }
 

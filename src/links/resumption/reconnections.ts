@@ -222,6 +222,8 @@ export class Reconnections {
   excuse(peer: string, until: number): void {
     const contact = this.#contacts.get(peer)
     if (contact !== undefined) contact.excusedUntil = until
+    // The other peers may all be due at the same time.
+    this.#anyPeer.excusedUntil = until
   }
 
   /** The member has entered the view, which reports no restart of a member that was outside it. */

@@ -291,7 +291,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     this.#catchUp.tick()
     this.#heartbeats.tick(lag)
     this.#repair.tick()
-    reviewCrowding(view)
+    reviewCrowding(view, this.#join.isCurrent)
     this.#join.tick()
     this.#dialer.tick(lag, awaited)
     hastenClaims(view)
@@ -364,7 +364,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         break
       case 'delta':
         onDelta(view, contact, message)
-        reviewCrowding(view)
+        reviewCrowding(view, this.#join.isCurrent)
         this.#join.onDelta(contact, message)
         break
       case 'ack':

@@ -96,18 +96,15 @@ const calls = {
     return residents.every(({ node, counts }) => counts.members === others && node.overlay.neighbours.length > 0)
   },
 
-  /** Gives each node an agent of the node's name, which answers requests and subscribes to the topic. */
-  async register(): Promise<void> {
-    const registering = residents.map(async (resident) => {
-      const { node } = resident
-      resident.agent = await node.agent(node.name, { handle: { who: () => node.name } })
-      const subscription = resident.agent.subscribe(TOPIC)
-      void (async () => {
-        for await (const { data } of subscription) resident.round = data
-      })()
-      await subscription.ready
-    })
-    await Promise.all(registering)
+  /** Gives a node an agent of the node's name, which answers requests and subscribes to the topic. */
+  async register(name: string): Promise<void> {
+    const resident = residents.find(({ node }) => node.name === name)!
+    resident.agent = await resident.node.agent(name, { handle: { who: () => name } })
+    const subscription = resident.agent.subscribe(TOPIC)
+    void (async () => {
+      for await (const { data } of subscription) resident.round = data
+    })()
+    await subscription.ready
   },
 
   async knowsAgents(count: number): Promise<boolean> {
@@ -119,6 +116,8 @@ const calls = {
     const sorted = (list: string[]): string => list.toSorted().join()
     const expected = sorted(names)
     for (const { node } of residents) {
+      // Listing all views at once would block the nodes of this process for seconds.
+      await delay(1)
       for (const [method, list] of Object.entries({ peers: [node, ...node.peers()], agents: node.agents() })) {
         if (sorted(list.map(({ name }) => name)) === expected) continue
         throw new Error(`${method}() of ${node.name} has ${list.length} names, and not the ${names.length} expected.`)

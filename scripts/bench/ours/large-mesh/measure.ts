@@ -15,7 +15,7 @@ const NODES_PER_PROCESS = 25
 const MAX_PROCESSES = 10
 const TIMEOUT_MS = 600_000
 const POLL_INTERVAL_MS = 250
-/** The processes that register their agents, make their calls or collect their garbage at the same time. */
+/** The processes that make their calls or collect their garbage at the same time. */
 const BUSY_PROCESSES = 4
 /** How long a process gets to report its state after a phase has failed. */
 const STATUS_TIMEOUT_MS = 60_000
@@ -155,8 +155,10 @@ class Mesh {
   }
 
   /** Gives each node an agent and a subscription. */
-  async register(): Promise<void> {
-    await this.inTurn((host) => host.register())
+  async register(inFlight: number): Promise<void> {
+    await forEachLimited(Array(this.size).keys(), inFlight, (i) =>
+      this.#hosts[i % this.processes]!.calls.register(nameOf(i))
+    )
     await this.#until('every node to know every agent', (host) => host.knowsAgents(this.size - 1))
   }
 
@@ -251,22 +253,23 @@ export async function measureLargeMesh(
   )
   try {
     const loading = (await mesh.usage()).cpuSeconds / mesh.processes
-    const emptyMiB = await mesh.heapMiB()
+    const emptyMiB = (await mesh.heapMiB()) / mesh.processes
     const join = await mesh.phase('join', () => mesh.join(inFlight))
     const { dials } = await mesh.usage()
     const traffic = await mesh.phase('traffic', async () => {
-      await mesh.register()
+      await mesh.register(inFlight)
       await mesh.exchange(1)
     })
     const settling = await mesh.phase('settling', () => delay(seconds!.warmUp * 1e3))
     const idle = await mesh.phase('idle', () => delay(seconds!.measured * 1e3))
     const { peakMiB, connections } = await mesh.usage()
-    const heapMiB = (await mesh.heapMiB()) - emptyMiB
     await mesh.verify()
     const crash = await mesh.crash(killedOf(size))
     await mesh.phase('recovery', () => mesh.exchange(2))
     await mesh.verify()
     const { detections, falseDepartures, repeatedDepartures } = mesh
+    // A full collection stalls the nodes, so it comes last.
+    const heapMiB = (await mesh.heapMiB()) - emptyMiB * mesh.processes
     const extra = {
       [FIGURES.idleCpu]: (100 * idle.cpuSeconds) / idle.seconds / size,
       'connections/join': dials / size,
@@ -277,7 +280,7 @@ export async function measureLargeMesh(
       'traffic CPU s/node': traffic.cpuSeconds / size,
       'settling CPU s/node': settling.cpuSeconds / size,
       'idle connections/node': connections / size,
-      'heap MiB/node': heapMiB / size,
+      'heap MiB/node': heapMiB / mesh.size,
       'peak MiB/node': peakMiB / size,
       'crash CPU s/survivor': crash.cpuSeconds / mesh.size,
       [FIGURES.detection]: detections[detections.length >> 1]!,

@@ -68,7 +68,9 @@ export class MembershipView {
   slowUntil = Number.NEGATIVE_INFINITY
   /** The view may lack members or entries. See `crowding.ts`. */
   partial = false
-  /** When the view itself was last full, in steady ms. It is infinite once a member's entries have not fitted. */
+  /** The view had no room at its last review. */
+  isFull = false
+  /** When the view, or those of all its contacts, were last full, in steady ms. It is infinite once a member's entries have not fitted. */
   fullAt = Number.NEGATIVE_INFINITY
   /** An overlay manages the connections, so members are dialled only for occasional probes. */
   sparse = false
