@@ -131,6 +131,8 @@ export const FRAMES = {
   'map-holders': f.struct({
     map: MAP_NAME,
     holds: f.flag,
+    /** The node with the newest stored copy, if the sender knows it to be away. */
+    away: f.orNil(f.name(MAX_PEER_BYTES)),
     others: f.list(
       f.struct({ peer: f.name(MAX_PEER_BYTES), addresses: f.list(f.text(MAX_ADDRESS_BYTES), MAX_ADDRESSES) }),
       MAX_REFERRALS

@@ -96,7 +96,7 @@ export interface Limits {
   readTimeout: number
   /** A link is closed after this long without a frame. Default 300,000 ms. */
   idleTimeout: number
-  /** The time within which a dead peer or half-open connection is detected, or twice that on a lossy path. Default 5,000 ms. */
+  /** The time within which a dead peer, or a half-open connection that is in use, is detected, or twice that on a lossy path. Default 5,000 ms. */
   failureTimeout: number
   /** The longest outage through which calls to a live peer continue. With 0, they end with their connection. Default 60,000 ms. */
   resumeTimeout: number

@@ -80,8 +80,9 @@ export class ProviderLookup {
         await abortable(sleep(clock, WARM_UP_POLL_MS), signal)
       }
     } finally {
-      await Promise.all(visits.values())
+      await Promise.allSettled(visits.values())
     }
+    await Promise.all(visits.values())
   }
 
   /** The addresses in a provider record are only a hint, so the signed ones are tried if those fail. */
@@ -100,12 +101,13 @@ export class ProviderLookup {
     return (await host.admits?.(peer)) ?? true
   }
 
+  /** Rejects if the query fails, because the host may well be running. */
   async locate(peer: string, options: WaitOptions): Promise<Location | undefined> {
     const { host, routing, clock } = this.#c
+    const key = hostKey(peer)
+    const blob = await routing.get(key, options)
+    if (blob === undefined) return undefined
     try {
-      const key = hostKey(peer)
-      const blob = await routing.get(key, options)
-      if (blob === undefined) return undefined
       const { addresses } = await readHostRecord(key, blob, clock.now(), (...signed) => host.verify(...signed))
       return { peer, addresses }
     } catch (error) {

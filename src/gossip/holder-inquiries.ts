@@ -58,7 +58,8 @@ export class HolderInquiries {
       .flatMap(({ peer }) => (peer === link.peer ? [] : (membership.member(peer)?.record ?? [])))
       .slice(0, MAX_REFERRALS)
       .map(({ peer, addresses }) => ({ peer, addresses }))
-    send(link, { kind: 'map-holders', map, holds: isAdmitted && this.#c.holds(map), others })
+    const away = isAdmitted ? holders.absent(map)?.peer : undefined
+    send(link, { kind: 'map-holders', map, holds: isAdmitted && this.#c.holds(map), away, others })
   }
 }
 

@@ -19,6 +19,8 @@ export interface HolderSearchComponents
 interface Search {
   readonly tried: Set<string>
   readonly found: Set<string>
+  /** The nodes that store a copy and are away. */
+  readonly away: string[]
   hasUnreachable: boolean
 }
 
@@ -111,7 +113,7 @@ export class HolderSearch {
   async #run(): Promise<void> {
     const { clock } = this.#c
     const running = (this.#running = new AbortController())
-    const search: Search = { tried: new Set([this.#c.host.peer]), found: new Set(), hasUnreachable: false }
+    const search: Search = { tried: new Set([this.#c.host.peer]), found: new Set(), away: [], hasUnreachable: false }
     const failure = await this.#search(search, running.signal).catch((error: unknown) => error)
     if (running.signal.aborted) return
     running.abort()
@@ -150,18 +152,18 @@ export class HolderSearch {
       if (this.#hasEnough(search)) return
     }
     await Promise.all(visits)
-    if (search.found.values().every((peer) => this.#stateOf(peer) === 'opening')) await this.#checkStored(signal)
+    if (search.found.values().every((peer) => this.#stateOf(peer) === 'opening'))
+      await this.#checkStored(search.away, signal)
   }
 
-  /** A failed node may have been in no view of this part of the mesh, so only the directory may remember its stored copy. */
-  async #checkStored(signal: AbortSignal): Promise<void> {
+  /** Members remember a stored copy for days, but only if they had its node in their view. The directory knows the others. */
+  async #checkStored(peers: string[], signal: AbortSignal): Promise<void> {
     const { directory } = this.#c
     const key = directoryKeyOf(this.#map, 'stored-map')
-    const peers: string[] = []
     directory.forget(key)
     await Array.fromAsync(directory.find(key, { signal, unreachable: (peer) => peers.push(peer) }))
     if (peers.length === 0) return
-    const message = `Node ${peers[0]} has a stored copy, and cannot be reached. Start it with its dataDir, or wait until its record expires within an hour.`
+    const message = `Node ${peers[0]} has a stored copy, and cannot be reached. Start it with its dataDir, or use another name if its data is gone.`
     throw new MeshError('ERR_TIMEOUT', message, { details: { peers } })
   }
 
@@ -172,7 +174,8 @@ export class HolderSearch {
     search.tried.add(peer)
     try {
       await host.dial(peer, { signal, detour: true })
-      const { holds, others } = await inquiries.ask(peer, this.#map)
+      const { holds, away, others } = await inquiries.ask(peer, this.#map)
+      if (away !== undefined && away !== host.peer) search.away.push(away)
       // A later search looks for other holders than those that the replica already knows.
       const isNews = !this.#isComplete || !this.#pinned.has(peer)
       if (holds && isNews && admits(peer, this.#map) && !signal.aborted) {

@@ -314,7 +314,8 @@ export class LinkTable implements Links, LinkOwner {
   /** Monotonic time of the last non-maintenance traffic with the peer. Infinity while such a link is busy. */
   usedAt(peer: string): number {
     let at = Number.NEGATIVE_INFINITY
-    for (const link of this.#working.get(peer) ?? []) at = Math.max(at, link.busy ? Number.POSITIVE_INFINITY : link.lastActive)
+    for (const link of this.#working.get(peer) ?? [])
+      at = Math.max(at, link.busy ? Number.POSITIVE_INFINITY : link.lastActive)
     return at
   }
 
@@ -348,7 +349,8 @@ export class LinkTable implements Links, LinkOwner {
   // ---- opening -----------------------------------------------------------------------------------------------------
 
   #track(link: StreamLink): void {
-    if (link.handler.upkeep !== true) this.#working.set(link.peer, (this.#working.get(link.peer) ?? new Set()).add(link))
+    if (link.handler.upkeep !== true)
+      this.#working.set(link.peer, (this.#working.get(link.peer) ?? new Set()).add(link))
   }
 
   #accept(handler: LinkHandler, lane: Lane, channel: Channel, security?: LinkSecurity): void {

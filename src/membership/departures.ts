@@ -1,13 +1,15 @@
 /** Remembers which members recently left the view. */
 
-import { BoundedMap, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Membership } from './types.ts'
+
+const MAX_DEPARTURES = 8_192
 
 /** Holds the latest departures. A member that returns is forgotten. */
 export class Departures {
   readonly #membership: Membership
-  readonly #leftAt = new BoundedMap<string, number>(MAX_TRACKED_PEERS)
+  readonly #leftAt = new BoundedMap<string, number>(MAX_DEPARTURES)
 
   constructor(membership: Membership, clock: Clock) {
     this.#membership = membership

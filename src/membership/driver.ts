@@ -1,4 +1,3 @@
-import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Bound } from '../base/core/round-trip.ts'
@@ -35,6 +34,8 @@ export class MembershipDriver implements Membership, Pinning, Distances {
   onMeasured: (peer: string) => void = () => {}
   /** Called with the monotonic time before which a peer's silence does not count. */
   onExcused: (peer: string, until: number) => void = () => {}
+  /** When traffic that bypasses the links last used every connection, in monotonic ms. */
+  allUsedAt: () => number = () => Number.NEGATIVE_INFINITY
   /** The peers from earlier runs. Set it before `start`. */
   remembered: JoinPlan['remembered'] = []
   readonly #init: MembershipInit
@@ -97,6 +98,7 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     this.#machine = new MembershipMachine(record, rest, () => rng.random())
     this.#links = new OverlayLinks(init, this.#machine, this.#options.maxMembers, {
       isRunning: () => this.#running,
+      allUsedAt: () => this.allUsedAt(),
       heard: (peer) => this.heard(peer),
       receive: (from, message) => this.#handle({ kind: 'receive', from, message }),
       foreign: (peer) => this.#handle({ kind: 'disconnected', peer })
@@ -391,7 +393,6 @@ export class MembershipDriver implements Membership, Pinning, Distances {
         this.onExcused(effect.peer, effect.until)
         break
       case 'crowded':
-        this.#handle({ kind: 'set', key: NEED_KEY, value: this.crowded ? {} : undefined })
         for (const listener of this.#crowdedListeners) listener()
         break
       case 'measured':

@@ -16,6 +16,7 @@ import type { MembershipInit } from './types.ts'
 export interface OverlayListener {
   /** While this is false, messages are dropped in both directions. */
   isRunning(): boolean
+  allUsedAt(): number
   heard(peer: string): void
   receive(from: string, message: OverlayMessage): void
   /** The peer does not support the protocol. */
@@ -104,7 +105,7 @@ export class OverlayLinks implements LinkHandler, Traffic {
   }
 
   usedAt(peer: string): number {
-    return this.#links.usedAt(peer)
+    return Math.max(this.#links.usedAt(peer), this.#listener.allUsedAt())
   }
 
   get isCrowded(): boolean {

@@ -17,6 +17,8 @@ export interface BroadcastBackends {
 /** Both protocols are used while the overlay changes or nodes disagree about it. Each payload is delivered once. */
 export class OverlayBroadcast implements Broadcast {
   onMessage: Broadcast['onMessage'] = () => 'unproven'
+  /** When a broadcast was last sent or received over gossipsub, in monotonic ms. */
+  gossipedAt = Number.NEGATIVE_INFINITY
   readonly #gossipsub: Broadcast
   readonly #plumtree: Broadcast
   readonly #clock: Clock
@@ -88,6 +90,7 @@ export class OverlayBroadcast implements Broadcast {
 
   /** Calls `validate` once per payload. */
   #validateOnce(bytes: Uint8Array, validate: () => Verdict | Promise<Verdict>): Verdict | Promise<Verdict> {
+    if (this.#backends.gossipsub) this.gossipedAt = this.#clock.monotonic()
     if (!this.#both) return validate()
     const id = idOf(bytes)
     const known = this.#heard.get(id)

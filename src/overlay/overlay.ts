@@ -62,6 +62,8 @@ export class OverlayDriver {
     this.#choice = new OverlayChoice(fullMesh)
     this.#plumtree = new PlumtreeBroadcast(components)
     this.broadcast = new OverlayBroadcast(broadcast, this.#plumtree, clock)
+    // Gossipsub forwards only around a closed connection, so a half-open one must be found as quickly as for a call.
+    membership.allUsedAt = () => this.broadcast.gossipedAt
     this.#neighbours = new NeighbourManager({
       ...components,
       addressesOf: (peer) => membership.member(peer)?.record.addresses,

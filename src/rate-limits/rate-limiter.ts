@@ -264,7 +264,7 @@ export class RateLimiter {
   #crowding(): MeshError | undefined {
     const { id, distributed } = this.definition
     if (!distributed || !this.#components.membership.crowded) return undefined
-    const message = `Distributed rate limit "${id}" grants nothing on this node, because the mesh is larger than limits.members and the view may lack nodes that share it. Raise limits.members.`
+    const message = `Distributed rate limit "${id}" grants nothing on this node, because its view may lack nodes that share the limit. Raise limits.members on this node, or on the nodes that it is connected to.`
     return new MeshError('ERR_LIMIT', message, { details: { id, key: 'limits.members' } })
   }
 

@@ -212,6 +212,17 @@ describe('the directory', () => {
       assert.deepEqual(found.sort(), [...peers].sort())
     })
 
+    it('does not take a host for stopped when the query for its record fails', async () => {
+      moved.add(peers[0]!)
+      table.get = () => Promise.reject(unreachable)
+      const found: string[] = []
+      const search = async (): Promise<void> => {
+        for await (const peer of directory.find('worker')) found.push(peer)
+      }
+      await assert.rejects(search(), unreachable)
+      assert.deepEqual(found.sort(), peers.slice(1).sort())
+    })
+
     it('yields the first host early and stops when the caller does', async () => {
       let ended = false
       table.findProviders = async function* () {

@@ -99,6 +99,23 @@ describe('a view that cannot hold the mesh', () => {
     assert.equal(map.get('model'), 'small')
   })
 
+  it('waits for a stored copy that only the whole views remember [slow]', async () => {
+    mesh = await createMesh({ nodes: [...Array(6).fill({}), { limits: { members: 2 } }], disks: true, ready: false })
+    mesh.crash(6)
+    await mesh.advance(10_000)
+    const stored = mesh.nodes[3]!.gossip.map('flags')
+    stored.set('model', 'small')
+    await stored.flush()
+    await mesh.advance(5_000)
+    mesh.crash(3)
+    await mesh.advance(120_000)
+    const map = (await mesh.restart(6)).gossip.map('flags')
+    await assert.rejects(map.ready, { code: 'ERR_TIMEOUT' })
+    await mesh.restart(3)
+    await map.ready
+    assert.equal(map.get('model'), 'small')
+  })
+
   it('catches up with a holder that was asleep while the map was opened [slow]', async () => {
     ;[mesh, i, j] = await strangers()
     mesh.nodes[i]!.gossip.map('flags').set('model', 'small')

@@ -108,6 +108,20 @@ describe('a Plumtree leaf', () => {
     assert.ok(machines.received.includes('s last'))
   })
 
+  it("is told of a quiet channel's payload that was queued behind a busy one", () => {
+    const parent = new Plumtree<string>({}, { isArriving: () => false, roundTrip: () => 0 })
+    parent.handle({ kind: 'neighbour-up', peer: 'slow' }, 0, [])
+    parent.handle({ kind: 'publish', id: 'rare', payload: '.', channel: 'quiet' }, 0, [])
+    for (let i = 0; i < 500; i++) parent.handle({ kind: 'publish', id: `${i}`, payload: '.', channel: 'busy' }, i, [])
+    parent.handle({ kind: 'wake' }, 600, [])
+    const effects: PlumtreeEffect<string>[] = []
+    parent.handle({ kind: 'channels', from: 'slow', channels: ['quiet'] }, 4_000, effects)
+    assert.deepEqual(
+      effects.flatMap((effect) => (effect.kind === 'announce' ? effect.items.map(({ id }) => id) : [])),
+      ['rare']
+    )
+  })
+
   it('takes a channel that it joins', () => {
     const machines = new Machines(['a-s', 's-z', 'a-z'], ['s'])
     machines.handle('s', { kind: 'joined', channels: new Set(['news']) })

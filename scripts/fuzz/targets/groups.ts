@@ -253,7 +253,7 @@ export const groups: readonly Target[] = [
     values: [
       ...rumours,
       { kind: 'map-inquiry', map: 'flags' },
-      { kind: 'map-holders', map: 'flags', holds: true, others: [{ peer: 'a', addresses: ['/memory/a'] }] }
+      { kind: 'map-holders', map: 'flags', holds: true, away: 'b', others: [{ peer: 'a', addresses: ['/memory/a'] }] }
     ] satisfies GossipMessage[]
   }),
   target({

@@ -40,7 +40,7 @@ export const overlay: readonly Mutant[] = [
     guarantee,
     scenario,
     file: plumtree,
-    find: 'this.#sendGraft(peer, id)',
+    find: 'else this.#sendGraft(peer, id)',
     replace: ''
   },
   {

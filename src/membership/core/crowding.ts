@@ -1,6 +1,7 @@
 /** Decides whether the view may lack a part of the mesh, because it or the views that supply it are too small. */
 
 import { NEED_KEY } from '../../../protocols/directory/constants.ts'
+import { announce } from './announce.ts'
 import { askFor } from './dissemination.ts'
 import type { Contact } from './view/contact.ts'
 import type { MembershipView } from './view/view.ts'
@@ -41,5 +42,6 @@ function hasHadRoom({ steady, fullAt, options }: MembershipView): boolean {
 function setCrowded(view: MembershipView, partial: boolean): void {
   if (view.partial === partial) return
   view.partial = partial
+  announce(view, NEED_KEY, partial ? {} : undefined)
   view.sink.push({ kind: 'crowded' })
 }

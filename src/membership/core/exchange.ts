@@ -13,7 +13,8 @@ const LISTED_MEMBERS = 16
 
 /** Asks `peer` for the whole view. A large view sends only its hash at first. */
 export function digestOf(view: MembershipView, peer: string, reply: boolean): Digest {
-  if (view.known.size > LISTED_MEMBERS) return { ...digestAbout(view, peer), reply, complete: true, hash: view.known.hash }
+  if (view.known.size > LISTED_MEMBERS)
+    return { ...digestAbout(view, peer), reply, complete: true, hash: view.known.hash }
   return { ...digestAbout(view, peer, view.known.values()), reply, complete: true, buckets: undefined }
 }
 

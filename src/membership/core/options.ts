@@ -4,8 +4,8 @@ import { MAX_MEMBERS } from '../../../protocols/overlay/constants.ts'
 /** Membership options. All durations are in ms. */
 export interface MembershipOptions {
   /**
-   * The longest time for which a silent member is considered alive. A half-open connection is closed after the same
-   * time. A member that was never connected first gets a grace period six times as long. See `slowness.ts` for slow
+   * The longest time for which a silent member is considered alive. A half-open connection in use is closed after
+   * the same time. A member that was never connected first gets a grace period six times as long. See `slowness.ts` for slow
    * members. Default 5,000.
    */
   failureTimeout: number

@@ -81,7 +81,9 @@ export class PinnedPublishers {
     if (host.isConnected(peer) || this.#dialling.has(peer)) return
     this.#dialling.add(peer)
     try {
-      const location = membership.member(peer) === undefined ? await directory.locate(peer, { signal }) : undefined
+      const isMember = membership.member(peer) !== undefined
+      // Without the record, a path through other nodes may still work.
+      const location = isMember ? undefined : await directory.locate(peer, { signal }).catch(() => undefined)
       if (location !== undefined) host.learn(peer, location.addresses)
       await host.dial(peer, { signal, detour: true })
     } catch (error) {

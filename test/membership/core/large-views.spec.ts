@@ -82,8 +82,7 @@ describe('the exchange of large views', () => {
 
   it('sends a joining node the view once, and lists none of it', () => {
     const { network, a, bytesOf } = pair(2_000)
-    const node = network.start('c', { bootstrap: ['a'] })
-    network.feed(node, { kind: 'plan', plan: { hasBootstrap: true, hasDiscovery: false, remembered: [] } })
+    const node = network.start('c', { bootstrap: ['a'], joins: true })
     network.feed(node, { kind: 'sparse', sparse: true })
     const before = a.bytesSent
     bytesOf(() => network.runUntil(() => node.machine.hasExchanged('a'), 2_000, 1))
@@ -133,19 +132,30 @@ describe('the exchange of large views', () => {
     const { network } = pair(40)
     const start = (peer: string, maxMembers: number, through: string): SimulatedNode => {
       network.options.membership = { ...network.options.membership, maxMembers }
-      const node = network.start(peer)
+      const node = network.start(peer, { bootstrap: [through], joins: true })
       network.feed(node, { kind: 'sparse', sparse: true })
-      network.connect(peer, through)
       network.run(5_000)
       return node
     }
     start('device', 5, 'a')
     const { machine } = start('new', 5_000, 'device')
     assert.ok(machine.crowded && [...machine.members()].length < 10)
+    const third = start('third', 5_000, 'new').machine
+    network.run(20_000)
+    assert.ok(machine.crowded && third.crowded)
     network.connect('new', 'b')
     network.run(10_000)
-    assert.ok(!machine.crowded)
-    assert.equal([...machine.members()].length, 43)
+    assert.ok(!machine.crowded && !third.crowded)
+    assert.equal([...machine.members()].length, 44)
+  })
+
+  it('fetches no record again after a short stall', () => {
+    const { network, a, b, bytesOf } = pair(1_000)
+    a.stalledUntil = b.stalledUntil = network.now + 8_000
+    const bytes = bytesOf(() => network.run(15_000))
+    assert.ok(a.machine.isJoined && b.machine.isJoined)
+    assert.equal(viewOf(a).length, 1_000)
+    assert.ok(bytes < 3_000, `${bytes} bytes`)
   })
 
   it('ignores bucket hashes that it has not asked for', () => {

@@ -73,7 +73,7 @@ export class Network {
 
   start(
     peer: string,
-    init: { bootstrap?: string[]; skew?: number; zone?: string; unlabelled?: true } = {}
+    init: { bootstrap?: string[]; skew?: number; zone?: string; unlabelled?: true; joins?: true } = {}
   ): SimulatedNode {
     const former = this.nodes.get(peer)
     const skew = init.skew ?? former?.skew ?? 0
@@ -102,6 +102,7 @@ export class Network {
     if (this.options.usesPings) node.machine.traffic = trafficUsedAt(() => Number.POSITIVE_INFINITY)
     if (!this.options.alignsTicks) node.machine.tickOrigin = this.now
     this.nodes.set(peer, node)
+    if (init.joins) this.feed(node, { kind: 'plan', plan: { hasBootstrap: true, hasDiscovery: false, remembered: [] } })
     this.feed(node, { kind: 'record', signed: sign(record) })
     this.#tickLater(node, this.now)
     return node
@@ -316,7 +317,15 @@ export class Network {
 /** Links on which every frame arrives at once. */
 export function trafficUsedAt(usedAt: Traffic['usedAt']): Traffic {
   const no = () => false
-  return { isSending: no, isReceiving: no, isTransferring: no, isCrowded: false, receivedFrom: () => 0, movedAt: () => -Infinity, usedAt }
+  return {
+    isSending: no,
+    isReceiving: no,
+    isTransferring: no,
+    isCrowded: false,
+    receivedFrom: () => 0,
+    movedAt: () => -Infinity,
+    usedAt
+  }
 }
 
 function pair(a: string, b: string): string {

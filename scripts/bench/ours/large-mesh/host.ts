@@ -9,6 +9,7 @@ import { serveCalls } from '../../harness/serve-calls.ts'
 import type { DepartureReport } from './departures.ts'
 
 const TOPIC = 'news'
+const CALL_TIMEOUT_MS = 120_000
 const RETRY_MS = 1_000
 const listen = ['/ip4/127.0.0.1/tcp/0']
 
@@ -70,11 +71,11 @@ async function startNode(name: string, bootstrap: string[]): Promise<Node> {
   return node
 }
 
-/** The nodes share a few cores, so one may shed the request as it would under any overload. */
+/** The nodes share a few cores, so a handshake may take seconds, and a node may shed the request as under any overload. */
 async function askPatiently(agent: Agent, name: string): Promise<{ data: unknown }> {
   for (;;) {
     try {
-      return await agent.request(name, null, { type: 'who' })
+      return await agent.request(name, null, { type: 'who', timeout: CALL_TIMEOUT_MS })
     } catch (error) {
       if ((error as { code?: string }).code !== 'ERR_OVERLOADED') throw error
       await delay(RETRY_MS)

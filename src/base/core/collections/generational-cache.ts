@@ -25,6 +25,12 @@ export class GenerationalCache<V> {
     return this.#young.has(key) || this.#old.has(key)
   }
 
+  /** Oldest first. */
+  *entries(): Generator<[string, V]> {
+    yield* this.#old
+    yield* this.#young
+  }
+
   set(key: string, value: V, weight: number, now: number): void {
     if (now - this.#since >= this.#period || this.#weight + weight > this.#maxWeight) this.#rotate(now)
     this.#young.set(key, value)

@@ -240,7 +240,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     this.#prune(from)
     if (!this.#leaves.neighbours.has(from)) return
     this.#sink.push({ kind: 'discard', to: from })
-    if (this.#leaves.isDue(`replay ${from}`, this.#now)) this.#replay(from, RECENT_MS)
+    if (this.#leaves.isDue(`replay ${from}`, this.#now)) this.#replayKept(from)
   }
 
   #onChannels(from: string, channels: readonly string[] | undefined): void {
@@ -252,8 +252,10 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     }
     this.#leaves.neighbours.set(from, new Set(channels))
     // A link that is lazy by now may still hold a backlog.
-    if (before === undefined) this.#sink.push({ kind: 'discard', to: from })
-    if (channels.some((channel) => !before?.has(channel))) this.#replay(from, RECENT_MS)
+    if (before === undefined) {
+      this.#sink.push({ kind: 'discard', to: from })
+      this.#replayKept(from)
+    } else if (channels.some((channel) => !before.has(channel))) this.#replay(from, RECENT_MS)
   }
 
   #onOffer(from: string, id: string, channel: string): void {
@@ -352,6 +354,12 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   #replay(peer: string, maxAge: number): void {
     const recent = this.#now - this.#announcedAt < maxAge ? this.#recent : []
     this.#announceTo(peer, [...recent, ...this.#announcements].slice(-MAX_RECENT))
+  }
+
+  /** A discarded backlog may have held a quiet channel's payloads behind any number of a busy one's. */
+  #replayKept(leaf: string): void {
+    const wanted = this.#kept.entries().filter(([, { channel }]) => !this.#leaves.declines(leaf, channel))
+    this.#announceTo(leaf, Array.from(wanted, ([id, { hops }]) => ({ id, hops })).slice(-MAX_RECENT))
   }
 
   #announceTo(peer: string, all: readonly Announcement[]): void {
