@@ -126,7 +126,8 @@ export class DialScheduler {
     const view = this.#view
     this.#addresses = addresses
     // A full view may have left out a live bootstrap peer. Each dial would make both ends evict a member.
-    const skips = view.sparse && view.room === 0 && !this.#isSeeking && !this.#isProbeDue(FULL_VIEW_BOOTSTRAP_CHANCE)
+    const needsPeers = this.#isSeeking || this.#awaited
+    const skips = view.sparse && view.room === 0 && !needsPeers && !this.#isProbeDue(FULL_VIEW_BOOTSTRAP_CHANCE)
     const open = addresses.filter((address) => {
       if (isOwnAddress(address, view.own.record.addresses)) return false
       const peer = this.#peerAt(address)

@@ -1,7 +1,7 @@
 /** The routing table: chooses the agent instance for each message. */
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
-import { BoundedMap, BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { internalize } from '../../base/core/internalize.ts'
 import { distanceBetween, isNearer, LAN_MS, type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
@@ -28,6 +28,7 @@ const MAX_LACKS = 256
 const MAX_OFFERS = 32
 /** The names, and the operations of each, that are remembered after their instances have gone. */
 const MAX_ANNOUNCED = 4_096
+const MAX_DEPARTED = 8_192
 /** A distance that changes by less than this fraction regroups no pool. */
 const DISTANCE_STEP = 0.05
 
@@ -71,7 +72,7 @@ export class Router {
   /** The nodes known only through `add`. Such a node is forgotten with its last target. */
   readonly #assumed = new Set<string>()
   /** The instances that left together with their node. */
-  readonly #departed = new BoundedSet<string>(MAX_TRACKED_PEERS)
+  readonly #departed = new BoundedSet<string>(MAX_DEPARTED)
   readonly #announced = new BoundedMap<string, ReadonlySet<number>>(MAX_ANNOUNCED)
   readonly #groups = new Map<string, TargetGroup>()
   readonly #topology: Topology = { version: 0, isWide: false }
