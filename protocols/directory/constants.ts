@@ -21,7 +21,7 @@ export const TABLE_MESSAGES = { burst: 512, perSecond: 64 } as const
 /** Same limit as in point-to-point, in UTF-8 bytes. */
 export const MAX_AGENT_NAME_BYTES = 255
 
-/** Lifetime of a provider record and a host record in ms. A stale record costs a failed attempt, so libp2p's 48 hours are too long. */
+/** Lifetime of a provider record in ms. A stale record costs a failed attempt, so libp2p's 48 hours are too long. */
 export const PROVIDER_LIFETIME = 3_600_000
 
 /** Maximum remaining lifetime of an incoming host record, in ms. */

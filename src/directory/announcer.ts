@@ -1,6 +1,6 @@
 /** Publishes this node's host record and agent names in the DHT, following the announcement schedule. */
 
-import { PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
+import { MAX_HOST_RECORD_LIFETIME, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
 import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -162,7 +162,8 @@ export class DirectoryAnnouncer {
   async #storeRecord(): Promise<void> {
     const { host, routing, clock, membership } = this.#c
     try {
-      const record = { ...membership.self, expires: Math.floor(clock.now() + PROVIDER_LIFETIME) }
+      // Peers judge the expiry by their own clocks, so it lies in the middle of the range that they accept.
+      const record = { ...membership.self, expires: Math.floor(clock.now() + MAX_HOST_RECORD_LIFETIME / 2) }
       const blob = await signHostRecord(record, (bytes) => host.sign(bytes))
       const taken = await routing.put(hostKey(host.peer), blob, { signal: this.#ending.signal })
       if (taken === 0) throw new MeshError('ERR_PEER_UNREACHABLE', "No DHT peer accepted this node's host record.")
