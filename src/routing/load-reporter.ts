@@ -11,7 +11,7 @@ const MIN_GOSSIPED_LOAD = 0.6
 /** The interval grows with the mesh, so all nodes together publish at most about ten reports a second. */
 const INTERVAL_PER_MEMBER_MS = 100
 /** In a larger mesh a report would be outdated, and forwarding the reports would keep a busy mesh busy. */
-const MAX_MEMBERS = 200
+const MAX_REPORTING_MEMBERS = 200
 
 interface LoadReporterComponents {
   membership: Membership
@@ -40,7 +40,7 @@ export class LoadReporter {
   /** Measures from `since` until the interval has passed. The mesh, and with it the interval, may grow meanwhile. */
   #sample(since: number, busyBefore: number, jitter: number): void {
     const { membership, clock, busy, hasAgents } = this.#components
-    const members = [...Iterator.from(membership.members()).take(MAX_MEMBERS + 1)].length
+    const members = [...Iterator.from(membership.members()).take(MAX_REPORTING_MEMBERS + 1)].length
     const elapsed = clock.monotonic() - since
     const left = Math.max(MIN_INTERVAL_MS, INTERVAL_PER_MEMBER_MS * members) * jitter - elapsed
     if (left > INTERVAL_PER_MEMBER_MS) {
@@ -49,7 +49,8 @@ export class LoadReporter {
       this.#timer = clock.after(delay, () => this.#sample(since, busyBefore, jitter))
       return
     }
-    const load = members > MAX_MEMBERS ? 0 : Math.round(Math.min(1, (busy() - busyBefore) / elapsed) * 100) / 100
+    const measured = Math.round(Math.min(1, (busy() - busyBefore) / elapsed) * 100) / 100
+    const load = members > MAX_REPORTING_MEMBERS ? 0 : measured
     const isHigh = (load >= MIN_GOSSIPED_LOAD && hasAgents()) || this.#published >= MIN_GOSSIPED_LOAD
     if ((!membership.partial || isHigh) && Math.abs(load - this.#published) >= STEP) {
       this.#published = load

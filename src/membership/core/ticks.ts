@@ -18,6 +18,7 @@ export class Ticks {
   readonly #view: MembershipView
   /** Monotonic ms. */
   #activeUntil = Number.NEGATIVE_INFINITY
+  /** The next tick comes no sooner than this monotonic time. */
   #earliest = Number.NEGATIVE_INFINITY
 
   constructor(view: MembershipView) {
