@@ -2,7 +2,7 @@
 
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
-import { PartitionProbes } from './failures/partition-probes.ts'
+import { LOST_CONTACTS, PartitionProbes } from './failures/partition-probes.ts'
 import { isOwnAddress } from './join/bootstrap-list.ts'
 import type { JoinState } from './join/join-state.ts'
 import { watch } from './liveness.ts'
@@ -19,7 +19,7 @@ const MAX_BOOTSTRAP = 16
 const SECOND_DIALER_DELAY = 8
 const DEAD_MEMBER_DELAY = 20
 /**
- * Average bootstrap intervals between probe dials to unconnected members: while a former contact is dead, and
+ * Average bootstrap intervals between probe dials to unconnected members: after deaths that may hide others, and
  * otherwise. Each dial costs both sides a handshake.
  */
 const PROBE_INTERVALS = 2
@@ -261,7 +261,7 @@ export class DialScheduler {
   /**
    * In a sparse overlay, no node notices a member that dies together with all its neighbours. Each node therefore dials
    * one random member per interval, as a SWIM probe. Each member is probed about once per interval at any mesh size.
-   * The deaths of those neighbours are noticed, so only the nodes that have lost a contact use a short interval.
+   * The deaths of those neighbours are noticed, so one or two deaths shorten the interval only for their former contacts.
    */
   #probeRandomMember(): void {
     const { sparse, steady, known, contacts, options, random } = this.#view
@@ -280,11 +280,11 @@ export class DialScheduler {
     if (chosen !== undefined) this.#dial(chosen.peer, this.#attempt(chosen.peer, 0), this.#dials)
   }
 
-  /** `chance` applies while no former contact is dead. */
+  /** `chance` applies unless several members are dead, or a former contact is. */
   #isProbeDue(chance: number): boolean {
-    const { known, random } = this.#view
-    const hasLostContact = Iterator.from(this.#remembered).some((peer) => known.get(peer)?.state === 'dead')
-    return hasLostContact || random() < chance
+    const { known, live, random } = this.#view
+    const dead = known.size === live ? [] : [...known.values()].filter(({ state }) => state === 'dead')
+    return dead.length >= LOST_CONTACTS || dead.some(({ peer }) => this.#remembered.has(peer)) || random() < chance
   }
 
   /**

@@ -181,6 +181,15 @@ describe('membership in a sparse overlay', () => {
     assert.ok(neighbours.every((peer) => probers.has(peer)))
     assert.ok(probers.size <= neighbours.length + 2, `${probers.size} nodes have probed`)
   })
+
+  eachSeed('has every node probe after three deaths, which may hide another', (seed) => {
+    const network = ring({ seed })
+    for (const peer of ['n03', 'n04', 'n05']) network.crash(peer)
+    network.runUntil(() => eventsOf(network, 'member-down').length === 3 * (PEERS.length - 3), 2 * FAILURE_TIMEOUT)
+    const before = network.dials.length
+    network.run(26_000)
+    assert.equal(new Set(network.dials.slice(before).map(([from]) => from)).size, PEERS.length - 3)
+  })
 })
 
 describe('LocalHealth', () => {

@@ -4,8 +4,8 @@ import { pick } from '../../../base/core/pick.ts'
 import { pingInterval } from '../liveness.ts'
 import type { MembershipView } from '../view/view.ts'
 
-/** The deaths among former contacts that suggest a partition. */
-const LOST_CONTACTS = 3
+/** The deaths that may have cut a node off: this node if they were its contacts, and otherwise another. */
+export const LOST_CONTACTS = 3
 const MAX_PROBES = 32
 
 /**
