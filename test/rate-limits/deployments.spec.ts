@@ -350,8 +350,8 @@ describe('a deployment during a partition', () => {
         for (const host of group) await hosts.start(host, null)
         await hosts.run(Promise.all(group.map((host) => hosts.node(host).rateLimits.create(ID, HOURLY).ready)))
       }
-      // The cloud withholds the office's share until the news that the office is ready has crossed the link.
-      await hosts.advance(50)
+      // The owner counts the office's share once it has heard that the office is ready. A grant of another key proves that.
+      assert.equal(await hosts.take('office', 'another', 1), 1)
       assert.deepEqual([await grants('cloud', 2_000), await grants('office', 100)], [true, false])
     })
   }
