@@ -22,8 +22,6 @@ export class CatchUp {
   #isActive = false
   /** The absence has outlasted the other nodes' memory of departures. */
   #wasLong = false
-  /** The ms for which the node has not run since it was last up to date. */
-  #missed = 0
 
   constructor(view: MembershipView) {
     this.#view = view
@@ -33,12 +31,11 @@ export class CatchUp {
   begin(ms: number): void {
     const view = this.#view
     this.#wasLong = (this.#isActive && this.#wasLong) || ms > view.options.retention
-    this.#missed = (this.#isActive ? this.#missed : 0) + ms
     this.#isActive = true
     this.#advisedAt = undefined
-    // After a short stall, the peers still remember every departure. An overloaded node that fetched a large view again
-    // would stall again, and so would the nodes that share its machine.
-    const isBrief = view.sparse && ms > 0 && this.#missed < view.options.retention / 2
+    // After a short stall, every departure is waiting in the connections that are still open. An overloaded node that
+    // fetched a large view again would stall again, and so would the nodes that share its machine.
+    const isBrief = view.sparse && ms > 0 && ms < view.options.retention / 2
     if (!isBrief) for (const member of view.known.values()) if (member.isLive) unconfirm(view, member, ms > 0)
     for (const contact of view.contacts.values()) {
       contact.freshness = 'stale'

@@ -138,6 +138,20 @@ describe('membership in a sparse overlay', () => {
     assert.equal(network.nodes.get('n14')!.machine.member('n01')!.state, 'left')
   })
 
+  eachSeed('keeps its view through a series of short stalls, and learns who has left meanwhile', (seed) => {
+    const network = ring({ seed })
+    for (let stall = 0; stall < 15; stall++) {
+      if (stall === 1) network.feed(network.nodes.get('n08')!, { kind: 'leave' })
+      if (stall === 2) network.crash('n08')
+      for (const node of network.live()) node.stalledUntil = network.now + 6_000
+      network.run(6_005)
+      for (const { peer, machine } of network.live())
+        assert.ok(![...machine.members()].some(({ isStale }) => isStale), `${peer} distrusts its view`)
+    }
+    assertConverges(network, 10_000, 'after the stalls')
+    assert.equal(eventsOf(network, 'member-down').length, PEERS.length - 1)
+  })
+
   it('accuses no distant member after it was suspended itself', () => {
     const network = ring({ seed: 6 })
     const neighbours = network.neighbours('n00')
