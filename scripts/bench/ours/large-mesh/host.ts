@@ -84,6 +84,8 @@ async function askPatiently(agent: Agent, name: string): Promise<{ data: unknown
 }
 
 const calls = {
+  async ping(): Promise<void> {},
+
   async seed(name: string): Promise<string> {
     return String((await startNode(name, [])).multiaddrs[0])
   },

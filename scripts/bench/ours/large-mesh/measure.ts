@@ -17,6 +17,8 @@ const TIMEOUT_MS = 600_000
 const POLL_INTERVAL_MS = 250
 /** The processes that make their calls or collect their garbage at the same time. */
 const BUSY_PROCESSES = 4
+/** No node joins or registers while a process takes longer than this to answer. */
+const CALM_MS = 1_000
 /** How long a process gets to report its state after a phase has failed. */
 const STATUS_TIMEOUT_MS = 60_000
 
@@ -148,17 +150,13 @@ class Mesh {
   /** All nodes join through one bootstrap node, `inFlight` at a time. */
   async join(inFlight: number): Promise<void> {
     const seed = await this.#hosts[0]!.calls.seed(nameOf(0))
-    await forEachLimited(Array(this.size).keys().drop(1), inFlight, (i) =>
-      this.#hosts[i % this.processes]!.calls.join(nameOf(i), seed)
-    )
+    await this.#paced(1, inFlight, (host, name) => host.join(name, seed))
     await this.#converge()
   }
 
   /** Gives each node an agent and a subscription. */
   async register(inFlight: number): Promise<void> {
-    await forEachLimited(Array(this.size).keys(), inFlight, (i) =>
-      this.#hosts[i % this.processes]!.calls.register(nameOf(i))
-    )
+    await this.#paced(0, inFlight, (host, name) => host.register(name))
     await this.#until('every node to know every agent', (host) => host.knowsAgents(this.size - 1))
   }
 
@@ -200,6 +198,21 @@ class Mesh {
   end(): void {
     for (const line of describeDepartures(this.falseDepartures, this.#startedAt)) console.error(`  ${line}`)
     for (const host of this.#hosts) host.end()
+  }
+
+  /**
+   * A change costs CPU time on every node, long after its own node has finished. All nodes share a few cores, so the
+   * next change waits until every process answers promptly.
+   */
+  #paced(first: number, inFlight: number, change: (host: HostCalls, name: string) => Promise<void>): Promise<void> {
+    return forEachLimited(Array(this.size).keys().drop(first), inFlight, async (i) => {
+      await change(this.#hosts[i % this.processes]!.calls, nameOf(i))
+      for (let took = Infinity; took > CALM_MS; ) {
+        const from = performance.now()
+        await this.each((host) => host.ping())
+        took = performance.now() - from
+      }
+    })
   }
 
   #converge(): Promise<unknown> {
