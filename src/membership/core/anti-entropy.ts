@@ -12,14 +12,15 @@ import type { MembershipView } from './view/view.ts'
 const MAX_DOUBLINGS = 3
 const SWEEPS_PER_RETENTION = 12
 /** Exchange intervals between repairs while a large mesh keeps changing. */
-const CHURN_REPAIR_INTERVALS = 3
-/** The members that repairs with one contact may list in an exchange interval, on average, if either view is full. */
+const CHURN_REPAIR_INTERVALS = { min: 3, max: 15 }
+/** The members that repairs may list in an exchange interval, on average, while the hashes cannot agree. */
 const LISTED_PER_INTERVAL = 10
 
 export class AntiEntropy {
   readonly #view: MembershipView
-  /** Steady ms. */
+  /** When the latest repair began, in steady ms, and with which contact. */
   #repairedAt = Number.NEGATIVE_INFINITY
+  #repairedWith: Contact | undefined
   /** Monotonic ms. */
   #sweptAt = 0
 
@@ -31,7 +32,7 @@ export class AntiEntropy {
     const view = this.#view
     this.#retransmit()
     if (view.now - this.#sweptAt < view.options.retention / SWEEPS_PER_RETENTION) return
-    view.sweep(this.#sweptAt)
+    view.sweep()
     this.#sweptAt = view.now
   }
 
@@ -39,7 +40,9 @@ export class AntiEntropy {
   compare(contact: Contact, hash: number): void {
     const view = this.#view
     const { steady, options, sparse, changedAt } = view
-    const intervals = steady - changedAt < options.exchangeInterval ? CHURN_REPAIR_INTERVALS : 1
+    const { min, max } = CHURN_REPAIR_INTERVALS
+    const paced = Math.min(max, Math.max(min, (this.#repairedWith?.listed ?? 0) / LISTED_PER_INTERVAL))
+    const intervals = steady - changedAt < options.exchangeInterval ? paced : 1
     if (sparse && steady - this.#repairedAt < intervals * options.exchangeInterval) return
     if (hash === view.known.hash) onAgreement(view, contact)
     else if (wouldDuplicate(view, contact)) return
@@ -50,6 +53,7 @@ export class AntiEntropy {
 
   #repair(contact: Contact, reply: boolean): void {
     this.#repairedAt = this.#view.steady
+    this.#repairedWith = contact
     askFor(this.#view, contact, reply)
   }
 

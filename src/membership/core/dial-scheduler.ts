@@ -282,8 +282,7 @@ export class DialScheduler {
 
   /** `chance` applies unless several members are dead, or a former contact is. */
   #isProbeDue(chance: number): boolean {
-    const { known, live, random } = this.#view
-    const dead = known.size === live ? [] : [...known.values()].filter(({ state }) => state === 'dead')
+    const { dead, random } = this.#view
     return dead.length >= LOST_CONTACTS || dead.some(({ peer }) => this.#remembered.has(peer)) || random() < chance
   }
 

@@ -31,7 +31,7 @@ export class PartitionProbes {
     const { sparse, steady, known, contacts, options, random } = this.#view
     if (!sparse || steady < this.#dueAt || this.inFlight.size > 0) return []
     this.#dueAt = steady + pingInterval(this.#view)
-    const dead = known.size === this.#view.live ? [] : [...known.values()].filter(({ state }) => state === 'dead')
+    const { dead } = this.#view
     const lost = this.#haveAllFailed ? dead : dead.filter(({ peer }) => formerContacts.has(peer))
     const count = this.#haveAllFailed ? MAX_PROBES : 1
     // `Isolation` deals with a node that has no contact at all.

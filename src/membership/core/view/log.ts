@@ -66,12 +66,13 @@ export class EntryLog {
     }
   }
 
-  /** Expires the tombstones created before `moment` (monotonic ms). */
-  forget(moment: number): void {
+  /** Expires the tombstones created before `moment` (monotonic ms), and returns whether any remain. */
+  forget(moment: number): boolean {
     for (const { entry, at } of this.#tombstones?.values() ?? []) {
-      if (at >= moment) return
+      if (at >= moment) return true
       this.#forget(entry)
     }
+    return false
   }
 
   #addTombstone(entry: Entry, now: number): void {

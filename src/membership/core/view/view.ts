@@ -12,7 +12,6 @@ import { pick } from '../../../base/core/pick.ts'
 import type { MembershipEffect } from '../effects.ts'
 import type { MembershipOptions } from '../options.ts'
 import type { Departure, MembershipEvent, Traffic, Verdict } from '../types.ts'
-import { isLive } from './claim.ts'
 import { Contact } from './contact.ts'
 import { Growth } from './growth.ts'
 import { IdentityConflict } from './identity-conflict.ts'
@@ -56,6 +55,8 @@ export class MembershipView {
   readonly updates = new Map<string, PendingUpdate>()
   /** Includes every live member that is silent, watched or suspect, so that a tick need not visit the others. */
   readonly doubted = new Set<MemberEntry>()
+  /** Includes every member that is down or has tombstones, so that a sweep need not visit the others. */
+  readonly expiring = new Set<MemberEntry>()
   /** The live members that are not confirmed, and when one was last added or confirmed, in steady ms. See `CatchUp`. */
   readonly unconfirmed = new Set<MemberEntry>()
   confirmedAt = 0
@@ -96,8 +97,6 @@ export class MembershipView {
     usedAt: () => Number.NEGATIVE_INFINITY
   }
   #flushAsked = false
-  /** When a member last changed, in monotonic ms. */
-  #emittedAt = 0
 
   constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
     this.own = new MemberEntry(self, { refutation: 0, state: 'alive' }, 0)
@@ -109,6 +108,11 @@ export class MembershipView {
   /** How many further members the view accepts without an eviction. */
   get room(): number {
     return Math.max(0, this.options.maxMembers - this.live)
+  }
+
+  /** The members that have died within the retention period. */
+  get dead(): MemberEntry[] {
+    return [...this.expiring].filter((member) => member.state === 'dead' && this.known.get(member.peer) === member)
   }
 
   /** The limit on live members, if `joining` were one of them. */
@@ -144,7 +148,6 @@ export class MembershipView {
   }
 
   emit(event: MembershipEvent): void {
-    this.#emittedAt = this.now
     this.sink.push({ kind: 'emit', event })
   }
 
@@ -210,6 +213,7 @@ export class MembershipView {
     if (!member.isLive) return
     this.live--
     this.known.touch(member)
+    this.expiring.add(member)
     this.doubted.delete(member)
     this.unconfirmed.delete(member)
     // Its version returns to 0, so a pending range of versions would be malformed.
@@ -244,16 +248,16 @@ export class MembershipView {
     return true
   }
 
-  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. `previous` is the time of the last sweep. */
-  sweep(previous: number): void {
+  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. */
+  sweep(): void {
     const moment = this.now - this.options.retention
     this.own.log.forget(moment)
-    if (this.#emittedAt < previous - this.options.retention) return
     const dead: MemberEntry[] = []
-    for (const member of this.known.values()) {
-      member.log.forget(moment)
-      if (isLive(member.state)) continue
-      if (member.downAt < moment) this.known.delete(member.peer)
+    for (const member of this.expiring) {
+      const hasTombstones = member.log.forget(moment)
+      if (this.known.get(member.peer) !== member || (member.isLive && !hasTombstones)) this.expiring.delete(member)
+      else if (member.isLive) continue
+      else if (member.downAt < moment) this.known.delete(member.peer)
       else dead.push(member)
     }
     const surplus = dead.length - Math.ceil(this.options.maxMembers / 2)
