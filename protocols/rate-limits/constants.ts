@@ -30,7 +30,7 @@ export const RETRY = 500
  * this cap, killing and replacing n nodes in turn would leave their replacements with 1/n of the limit.
  */
 export const MAX_RESERVED = 0.5
-/** The most failed nodes that an entry lists. In a full view, their shares add up to `MAX_RESERVED`. */
+/** The most items in a reservation that is received or read from the disk. */
 export const MAX_WITHHELD = 256
 /** How long a failed node's share is passed on, at most, in ms. */
 export const MAX_WITHHELD_MS = 7 * 86_400_000

@@ -1,9 +1,14 @@
 /** Tracks the shares of a rate limit that stay unused because failed participants may still be using them. */
 
-import { MAX_RESERVED, MAX_WITHHELD, MAX_WITHHELD_MS } from '../../../protocols/rate-limits/constants.ts'
+import { MAX_RESERVED, MAX_WITHHELD_MS } from '../../../protocols/rate-limits/constants.ts'
 import type { Reservation } from '../../../protocols/rate-limits/messages.ts'
 
 export type Withheld = Reservation[number]
+
+/** An item counts as 98 bytes, and a membership entry has at most 16 KiB. */
+const MAX_LISTED = 150
+/** The `node` of the item that stands for the failed participants beyond that number. */
+const UNLISTED = 0
 
 /**
  * The failed participants that this node knows from other nodes or from its disk. Each participant announces the shares
@@ -34,10 +39,17 @@ export class Reservations {
     return Math.min(...this.#inherited.values().map(({ until }) => until)) - this.#wallTime()
   }
 
-  /** These shares and the inherited ones. If there are too many, those that are withheld longest. */
+  /**
+   * These shares and the inherited ones. If there are too many, one item replaces those that end first. It claims the whole
+   * limit, because the nodes could not agree on a sum without knowing which failures it includes.
+   */
   with(own: Reservation): Reservation {
-    const all = byNode([...own, ...this.#inherited.values()])
-    return [...all.values()].sort((a, b) => a.until - b.until).slice(-MAX_WITHHELD)
+    const all = [...byNode([...own, ...this.#inherited.values()]).values()].sort((a, b) => a.until - b.until)
+    if (all.length <= MAX_LISTED) return all
+    const listed = all.filter(({ node }) => node !== UNLISTED).slice(1 - MAX_LISTED)
+    const rest = all.filter((one) => !listed.includes(one))
+    const left = Math.min(...rest.map(({ left }) => left))
+    return [{ node: UNLISTED, mark: 0, share: 1, left, until: rest.at(-1)!.until }, ...listed]
   }
 }
 

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { MAX_VALUE_BYTES } from '../../../protocols/overlay/constants.ts'
 import { hashText } from '../../../src/base/core/hash.ts'
+import { sizeOf } from '../../../src/membership/core/view/log.ts'
 import { LimitParticipants } from '../../../src/rate-limits/core/limit-participants.ts'
 import { lowerQuota } from '../../../src/rate-limits/core/quotas.ts'
 
@@ -59,6 +61,22 @@ describe('LimitParticipants', () => {
       assert.deepEqual(peers.filter(isReserved), reserved)
     })
   }
+})
+
+describe('the reservation for hundreds of failed nodes', () => {
+  it('fits a membership entry, and leaves their shares unused after a deployment', () => {
+    const wallTime = () => 1_800_000_000_000
+    const [witness, successor] = [participants(3_600, 'a', wallTime), participants(3_600, 'b', wallTime)]
+    const peers = Array.from({ length: 699 }, (_, i) => `peer-${i}`)
+    for (const peer of peers) witness.up(peer, { life: 1, since: 1 })
+    for (const peer of peers.slice(-300)) witness.down(peer, false, 0)
+    const { reservation } = witness
+    assert.ok(sizeOf({ key: 'rate/limit', value: { reserved: reservation }, version: 1 }) < MAX_VALUE_BYTES - 1_024)
+    successor.restore(reservation)
+    assert.ok(1 / successor.parts <= 400 / 700, `${successor.parts} parts`)
+    witness.restore(successor.reservation)
+    assert.deepEqual([witness.reservation, successor.reservation], [reservation, reservation])
+  })
 })
 
 describe('an inherited reservation', () => {
