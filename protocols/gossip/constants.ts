@@ -22,7 +22,7 @@ export const SIGNATURE_DOMAIN = 'phoenix-gossip-1:'
 export const LIVES = 2 ** 48
 
 /** Maximum incarnations in a digest. It lists those with live or recently expired packets. */
-export const MAX_LIVES = 4_096
+export const MAX_LIVES = 8_192
 /** Maximum received ranges per incarnation. Beyond it, the oldest gap is abandoned. */
 export const MAX_RANGES = 1_024
 /** Maximum topics of evicted rumours in a digest. Beyond it, `ANY_TOPIC` replaces them. */

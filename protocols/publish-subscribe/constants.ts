@@ -70,7 +70,7 @@ export const SIGNATURE_DOMAIN = 'phoenix-publish-subscribe-1:'
 export const ANY_PUBLISHER = '*'
 
 /** Logs in one `departed` frame. */
-export const MAX_DEPARTED = 1_024
+export const MAX_DEPARTED = 8_192
 
 /** The membership entry that lists a publisher's lasting backlogs of at-least-once queue groups. */
 export const BACKLOGS_KEY = 'queue-backlogs'

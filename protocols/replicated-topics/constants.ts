@@ -45,7 +45,7 @@ export const MAX_RUNS = 4_096
 export const MAX_EVICTED_TOPICS = 16_384
 
 export const MAX_CONSUMERS = 10_000
-export const MAX_MEMBERS = 4_096
+export const MAX_MEMBERS = 8_192
 
 /** The stored positions of one subscription, and of all. */
 export const MAX_ENTRY_BYTES = 4 * 2 ** 20

@@ -47,9 +47,11 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
 /** Returns the source of a file in `BOUNDS` with its smaller sizes. Throws unless each is defined exactly once. */
 export function withSmallBounds(file: string, source: string): string {
   return Object.entries(BOUNDS[file]!).reduce((text, [name, size]) => {
-    const definition = new RegExp(`(?<=\\b${name}(?: =|:) )[\\d_]+(?=[,;]|$)`, 'gm')
+    const definition = new RegExp(`(?<=\\b${name}(?: =|:) )(?:[\\d_]+|MAX_TRACKED_PEERS)(?=[,;]|$)`, 'gm')
     if (text.match(definition)?.length === 1) return text.replace(definition, String(size))
-    throw new Error(`${file} must define "${name}" once, as a number. Update scripts/soak/bounds.ts.`)
+    throw new Error(
+      `${file} must define "${name}" once, as a number or MAX_TRACKED_PEERS. Update scripts/soak/bounds.ts.`
+    )
   }, source)
 }
 

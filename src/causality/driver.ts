@@ -15,7 +15,7 @@ import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/
 import type { IncomingStamp, Missing, OutgoingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
-import { BoundedSet } from '../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
 import type { Clock, Host, RandomSource, Timer } from '../base/ports.ts'
 import { isAway } from '../links/core/peer-state.ts'
 import type { StreamLink } from '../links/link.ts'
@@ -85,7 +85,7 @@ const TICK_MS = 10
 /** The tick period while only lingering or unchecked broadcasts remain. */
 const IDLE_TICK_MS = 1_000
 /** Departed peers remembered. A forgotten one only costs a request if a dependency names it again. */
-const MAX_GONE = 4_096
+const MAX_GONE = MAX_TRACKED_PEERS
 
 /** A message is stamped before it is written, and enters the history when `sent` is called. */
 export class CausalDriver implements LinkHandler {

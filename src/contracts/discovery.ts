@@ -5,7 +5,7 @@ import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/disc
 import type { DeclaredOperation, OperationDescription, Query } from '../../protocols/discovery/messages.ts'
 import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
 import { durationsOf, operationId, parseOperations } from '../../protocols/jobs/operations.ts'
-import { BoundedSet } from '../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
 import { GenerationalCache } from '../base/core/collections/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { sleep, withDeadline } from '../base/deadline.ts'
@@ -54,7 +54,6 @@ const UNVERIFIED_TTL_MS = 5_000
 const DIGESTS_PER_QUERY = 1_000
 /** Each host outside the view costs a connection, so a query fails once this many hosts have matched. */
 const MAX_DISTANT_HOSTS = 20
-const MAX_UNANSWERED = 1_024
 /** How long a call without a timeout asks again for missing answers. A transfer that advances may take longer. */
 const RETRY_FOR_MS = 10_000
 const RETRY_MS = 500
@@ -95,7 +94,7 @@ export class Discovery {
   readonly #operations = new Interner<OperationDescription>()
   readonly #listeners = new Set<() => void>()
   /** The peers whose last query has failed. */
-  readonly #unanswered = new BoundedSet<string>(MAX_UNANSWERED)
+  readonly #unanswered = new BoundedSet<string>(MAX_TRACKED_PEERS)
   #notice: { timer: Timer; at: number } | undefined
   #revision = 0
   #stopped = false

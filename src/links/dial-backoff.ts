@@ -1,11 +1,12 @@
 /** Exponential backoff with full jitter between attempts to reach a peer. */
 
+import { MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
 import { backoff } from '../base/core/retry.ts'
 import type { Clock, RandomSource } from '../base/ports.ts'
 
 const BASE_MS = 50
 const MAX_MS = 5_000
-const MAX_TARGETS = 4_096
+const MAX_TARGETS = MAX_TRACKED_PEERS
 
 /** Consecutive failures, the monotonic end of the backoff, and the promise that waiters share. */
 interface Failure {

@@ -29,7 +29,7 @@ const BLOCK_TIMEOUT_MS = 5_000
 /** How many later items that cannot move may start before a reservation is served regardless. */
 const MAX_OVERTAKES = 8
 /** Open reservations per handler. A sender needs one for each type and urgency. */
-const MAX_RESERVATIONS = 4_096
+const MAX_RESERVATIONS = 16_384
 
 /** What slot offers need of a handler's queue. */
 export interface OfferingQueue {

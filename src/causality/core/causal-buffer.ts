@@ -3,7 +3,7 @@
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { Dependency, IncomingStamp } from '../../../protocols/causality/messages.ts'
 import { MAX_WINDOW_GROWTH } from '../../../protocols/publish-subscribe/constants.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../base/core/flow/adaptive-window.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { CausalSource, type Held, type Need, type Waiting } from './causal-source.ts'
@@ -13,7 +13,7 @@ import type { CausalEffect, CausalLimits } from './types.ts'
 
 /** Maximum producers tracked. It exceeds any real mesh, so only forged names reach it. The oldest is evicted. */
 const MAX_SOURCES = 16_384
-const MAX_ENDED = 1_024
+const MAX_ENDED = MAX_TRACKED_PEERS
 const DELIVERY_PATHS = [DeliveryPath.link, DeliveryPath.reliable, DeliveryPath.broadcast]
 
 /** Delivers a message once all its causal predecessors addressed to this host have been delivered. */

@@ -15,14 +15,14 @@ import {
   MAX_ENTRIES
 } from '../../../protocols/causality/constants.ts'
 import type { ChangeLog, Dependency, Keeper } from '../../../protocols/causality/messages.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { type Destination, Entry } from './destination.ts'
 
 /** How long a broadcast lingers, in ms. This is the default validity of a relayed packet. */
 const LINGER_MS = 60_000
 /** Each lingering entry adds about 80 bytes to the next message for every destination. */
 const MAX_LINGERING = 8
-const MAX_EXPIRED = 1_024
+const MAX_EXPIRED = MAX_TRACKED_PEERS
 
 /**
  * Ring buffer of the latest `LOG_SIZE` changes to the history. Stamps are delta-encoded per stream, so a stream's

@@ -1,7 +1,7 @@
 /** Keeps the state of each peer, dials the lost ones, and ends their links if they stay away. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { Timer } from '../../base/ports.ts'
 import { type Absence, Contact, nextState, type OutageLimits, type PeerState } from '../core/peer-state.ts'
 import { ChannelResumer, type ChannelResumerOptions } from './channel-resumer.ts'
@@ -14,7 +14,7 @@ const STUCK_MS = 2_000
 /** A peer refuses this node if it completes this many handshakes and sends nothing, as after a revocation. */
 const MAX_CLOSES_UNHEARD = 6
 /** More than a host has connections. */
-const MAX_PEERS = 8_192
+const MAX_PEERS = MAX_TRACKED_PEERS
 
 const GONE = {
   left: 'has left the mesh',

@@ -2,13 +2,12 @@
 
 import { ControlType, MAX_INTERVAL_MS, ReportType } from '../../../protocols/monitoring/constants.ts'
 import type { ControlReport, LogReport, MetricReport, Report } from '../../../protocols/monitoring/messages.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { sourceOf } from './recent-logs.ts'
 import type { NodeState, NodeView } from './views.ts'
 
 /** How long a departed node stays listed. */
 const LINGER_MS = { failed: 600_000, left: 60_000 }
-const MAX_DEPARTED = 512
 /** A node is silent after this many report intervals without a report. */
 const MISSED_REPORTS = 3
 /** A node that has never reported is silent after this long. */
@@ -41,7 +40,7 @@ export class MeshState {
   /** The peers that the observing node waits for. This is independent of their states. */
   readonly reconnecting: Set<string> = new Set()
   readonly #members = new Map<string, Entry>()
-  readonly #departed = new BoundedMap<string, Entry>(MAX_DEPARTED)
+  readonly #departed = new BoundedMap<string, Entry>(MAX_TRACKED_PEERS)
   readonly #events: ControlReport[] = []
   readonly #logs = new BoundedMap<string, LogReport>(MAX_LOGS)
   readonly #latestLogs = new BoundedMap<string, LogReport>(MAX_LOG_SOURCES)

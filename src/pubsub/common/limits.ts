@@ -1,5 +1,6 @@
 /** Limits and timeouts of publish-subscribe, with their defaults. */
 
+import { MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { QueueGroupLimits } from '../core/queue-types.ts'
 import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../core/stream-limits.ts'
 
@@ -97,7 +98,7 @@ export const DEFAULT_LIMITS: PubSubLimits = {
   retention: 60_000,
   topics: 4_096,
   subscriptions: 10_000,
-  publishers: 8_192,
+  publishers: MAX_TRACKED_PEERS,
   patternsPerPeer: 10_000,
   recency: { validity: 60_000, skew: 60_000 },
   unverifiedBytes: 8 * 2 ** 20,

@@ -1,5 +1,6 @@
 /** Remembers the publications that could not be written, for the log's readers. */
 
+import { MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
 
 interface Failure {
@@ -12,7 +13,6 @@ interface Failure {
 }
 
 const MAX_FAILURES = 64
-const MAX_TOLD = 4_096
 
 /** A failed write leaves no trace in the log, because its sequence numbers are reused. */
 export class UnloggedEntries {
@@ -30,7 +30,7 @@ export class UnloggedEntries {
     for (const { after, topics, told } of this.#failures) {
       if (after < position || told.has(reader)) continue
       for (const [topic, count] of topics) if (matches(pattern, topic)) messages += count
-      if (told.size < MAX_TOLD) told.add(reader)
+      if (told.size < MAX_TRACKED_PEERS) told.add(reader)
     }
     return messages
   }

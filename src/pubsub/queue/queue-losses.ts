@@ -2,7 +2,7 @@
 
 import { MAX_MISSED_TOPICS } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { QueueMember } from './core/queue-group.ts'
 
 /** Returns false if the peer cannot read the notice, or if no member on this node takes it. */
@@ -16,7 +16,6 @@ interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
   at: number
 }
 
-const MAX_LOSSES = 1_024
 /** A group that gains a member later than this counts as a new group. */
 const EXPIRY_MS = 24 * 3_600_000
 
@@ -25,7 +24,7 @@ export class QueueLosses {
   readonly #self: string
   readonly #members: MembersOf
   readonly #send: SendMissed
-  readonly #losses = new BoundedMap<string, Loss>(MAX_LOSSES)
+  readonly #losses = new BoundedMap<string, Loss>(MAX_TRACKED_PEERS)
 
   constructor(self: string, members: MembersOf, send: SendMissed) {
     this.#self = self

@@ -1,7 +1,7 @@
 /** The routing table: chooses the agent instance for each message. */
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
-import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { internalize } from '../../base/core/internalize.ts'
 import { distanceBetween, isNearer, LAN_MS, type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
@@ -28,7 +28,7 @@ const MAX_LACKS = 256
 const MAX_OFFERS = 32
 /** The names, and the operations of each, that are remembered after their instances have gone. */
 const MAX_ANNOUNCED = 4_096
-const MAX_DEPARTED = 8_192
+const MAX_DEPARTED = MAX_TRACKED_PEERS
 /** A distance that changes by less than this fraction regroups no pool. */
 const DISTANCE_STEP = 0.05
 

@@ -15,7 +15,7 @@ const MAX_ENTRIES = {
   /** Other local keys that have expired. They can still be revoked. */
   expired: 1_024,
   /** Other hosts' keys that have verified a publication here. They are used while their host is away. */
-  remote: 4_096
+  remote: 16_384
 } as const
 
 export type ArchiveSection = keyof typeof MAX_ENTRIES

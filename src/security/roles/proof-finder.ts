@@ -1,6 +1,6 @@
 /** Finds the proofs of peers that this node knows only through others. */
 
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { Clock, Host, RandomSource } from '../../base/ports.ts'
 import type { ProofExchange } from './exchange.ts'
 
@@ -11,7 +11,7 @@ const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 30_000
 const DIAL_TIMEOUT_MS = 5_000
 /** A member can name any number of made-up peers, so the searches and their dials are bounded. */
-const MAX_SEARCHES = 4_096
+const MAX_SEARCHES = MAX_TRACKED_PEERS
 const MAX_DIALS = 16
 
 export interface ProofFinderComponents {

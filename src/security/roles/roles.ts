@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { decodeBundle, encodeBundle } from '../../../protocols/roles/codec.ts'
 import { ROLE_ENTRY } from '../../../protocols/roles/constants.ts'
 import type { Chain, RoleProof } from '../../../protocols/roles/messages.ts'
-import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { Admission, AdmissionRefusal, Timer } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { MembershipEvent } from '../../membership/core/types.ts'
@@ -28,7 +28,7 @@ import { RemovalNotice } from './removal-notice.ts'
 import type { CertificateOptions, RevocationListStatus, RoleEvent, SuppliedCredentials } from './types.ts'
 
 /** Peers whose proofs are kept, which includes departed ones, because their stored publications are still read. */
-const MAX_PEERS = 8_192
+const MAX_PEERS = MAX_TRACKED_PEERS
 /** Chains of departed peers that are validated again after a change of trust. Each takes a few ms. */
 const MAX_IDLE_CHAINS = 64
 /** Expiry is polled, because the wall clock can jump. */

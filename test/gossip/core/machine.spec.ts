@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { ANY_TOPIC, MAX_EVICTED_TOPICS, MAX_LIVES } from '../../../protocols/gossip/constants.ts'
 import type { Eviction, SealedPacket } from '../../../protocols/gossip/messages.ts'
+import { MAX_MEMBERS } from '../../../protocols/overlay/constants.ts'
 import { type GossipEffect, type GossipInput, GossipMachine } from '../../../src/gossip/core/machine.ts'
 import type { GossipOptions } from '../../../src/gossip/core/options.ts'
 import { seeded } from '../../base/core/seeded.ts'
@@ -203,6 +204,15 @@ describe('gossip', () => {
     for (let i = 0; i < MAX_EVICTED_TOPICS + 5; i++) network.spread({ ...network.packet(6_000), origin: `topic-${i}` })
     network.advance(5_000)
     for (const member of network.members) assert.deepEqual(member.evicted, [[ANY_TOPIC, 30_000]])
+  })
+
+  it('keeps a rumour from every member of the largest view, after a restart of half of them', () => {
+    const network = new Network(2)
+    for (let life = 0; life < 1.5 * MAX_MEMBERS; life++) {
+      const packet = { ...network.packet(), origin: `node-${life % MAX_MEMBERS}`, life, number: 1 }
+      network.members[1]!.machine.handle({ kind: 'heard', packet, hops: 1, age: 0 }, 0, [])
+    }
+    assert.equal([...network.members[1]!.machine.unexpired(0)].length, 1.5 * MAX_MEMBERS)
   })
 
   it("evicts the largest origin's incarnations at their limit", () => {

@@ -9,7 +9,7 @@ import type {
   TaggedOutcome
 } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Cursor } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap, BoundedSet } from '../../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet, MAX_TRACKED_PEERS } from '../../../base/core/collections/bounded-map.ts'
 import { NO_JITTER, RETRY_BASE } from '../../../base/core/retry.ts'
 import { Charges, type Failure, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
 import { publicationPolicy, type QueueGroupLimits, type Settled } from '../../core/queue-types.ts'
@@ -19,7 +19,6 @@ const HOLD_MS = 50
 /** ms after which a member stops waiting for one publisher's answer and asks the next. */
 const PULL_TIMEOUT_MS = 250
 const MAX_PREFETCH = 256
-const MAX_DOUBTED = 1_024
 /** ms without a loop after which a member tells publishers not to keep retries for it. */
 const UNREAD_MS = 5_000
 /** Bounds the failure counts of messages that cannot go back to a publisher. */
@@ -101,7 +100,7 @@ export class QueueWorker {
   /** Publishers that have used their credit and may have more work. */
   readonly #rotation = new Set<Source>()
   readonly #unreported = new Set<Source>()
-  readonly #doubted = new BoundedSet<string>(MAX_DOUBTED)
+  readonly #doubted = new BoundedSet<string>(MAX_TRACKED_PEERS)
   #tasks: Task[] = []
   #pull: { source: Source; until: number } | undefined
   #prefetch = 1
