@@ -192,3 +192,55 @@ describe('an agent whose local state is in another data folder', () => {
     assert.equal((await (await again.agent('ledger', handlers)).request('ledger', 1, ADD)).data, 101)
   })
 })
+
+describe('local state on a node whose view is crowded', () => {
+  const small = { limits: { members: 2 }, overlay: { type: 'hyparview', activeView: 3 } } as const
+
+  /** Node 3 stores a total of 100, and node 7 starts later with a small view that lacks node 3. */
+  async function started(holder: object = {}) {
+    const nodes = [{}, {}, {}, holder, {}, {}, {}, small]
+    const mesh = await createMesh({ nodes, disks: true, ready: false, controlPlane: { voters: [0] } })
+    for (const late of [4, 5, 6, 7]) mesh.crash(late)
+    await mesh.advance(10_000)
+    const old = await mesh.nodes[3]!.agent('ledger', handlers)
+    await old.request('ledger', 100, ADD)
+    for (const late of [4, 5, 6]) await mesh.restart(late)
+    mesh.partition([3], [7])
+    const device = await mesh.restart(7)
+    await mesh.advance(10_000)
+    assert.ok(!device.peers().some(({ name }) => name === 'node-3'))
+    return Object.assign(mesh, { old, device })
+  }
+
+  it('does not start from empty state, unless the agent has a copy on each node', async () => {
+    await using mesh = await started()
+    const next = await mesh.device.agent('ledger', handlers)
+    const here = { name: 'ledger', peer: String(mesh.device.peerId) }
+    const refusal = { code: 'ERR_CONFIG', message: /limits\.members.*coordinated: false/ }
+    await assert.rejects(next.request(here, 1, ADD), refusal)
+    await assert.rejects(next.state.get('total'), refusal)
+    assert.equal((await next.request(here, 1, { type: 'ping' })).data, 'pong')
+    await next.close()
+    const cache = await mesh.device.agent('ledger', { ...handlers, coordinated: false })
+    assert.equal((await cache.request(here, 1, ADD)).data, 1)
+  })
+
+  it('goes on with the state that its folder has [slow]', async () => {
+    await using mesh = await started({ limits: { members: 5 } })
+    assert.equal((await mesh.old.request('ledger', 1, ADD)).data, 101)
+    const restarted = await mesh.restart(3)
+    await mesh.advance(10_000)
+    assert.equal((await (await restarted.agent('ledger', handlers)).request('ledger', 1, ADD)).data, 102)
+  })
+
+  it('does not start a coordinated agent until the state has moved to the group [slow]', async () => {
+    await using mesh = await started()
+    const coordinated = { ...handlers, coordinated: true }
+    await mesh.old.close()
+    const message = new RegExp(`${mesh.nodes[3]!.peerId}`)
+    await assert.rejects(mesh.device.agent('ledger', coordinated), { code: 'ERR_CONFIG', message })
+    await (await mesh.nodes[3]!.agent('ledger', coordinated)).close()
+    const next = await mesh.device.agent('ledger', coordinated)
+    assert.equal((await next.request('ledger', 1, ADD)).data, 101)
+  })
+})

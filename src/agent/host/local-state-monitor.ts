@@ -16,7 +16,7 @@ export interface LocalStateMonitorComponents {
   readonly self: string
   readonly store: () => Store
   readonly clock: Pick<Clock, 'endOfIteration'>
-  readonly membership: Pick<Membership, 'members' | 'isJoined'>
+  readonly membership: Pick<Membership, 'members' | 'isJoined' | 'crowded'>
   readonly router: Pick<Router, 'group'>
   readonly absent: Pick<AbsentHosts, 'isEmpty' | 'lost'>
   readonly states: StoredStates
@@ -47,7 +47,7 @@ export class LocalStateMonitor {
   }
 
   /**
-   * Guards the state of an instance that is coordinated by `group`. If the agent has local state anywhere, it returns a promise for the move
+   * Guards the state of an instance that is coordinated by `group`. If the agent may have local state anywhere, it returns a promise for the move
    * of that state, which must end before the instance opens.
    */
   share(
@@ -56,7 +56,7 @@ export class LocalStateMonitor {
     backend: ReplicatedStateBackend,
     group: string
   ): Promise<void> | undefined {
-    const { states, store } = this.#components
+    const { states, store, membership } = this.#components
     state.splitError = () => this.#otherGroupError(name, group)
     const used = (): void => {
       state.onUse = undefined
@@ -64,11 +64,13 @@ export class LocalStateMonitor {
     }
     state.onUse = used
     const elsewhere = states.guardShared(name)
-    if (store().version(state.prefix) === 0 && elsewhere() === undefined) return undefined
-    return moveToGroup(name, store(), backend).then((hasState) => {
+    const isMarked = store().version(state.prefix) !== 0
+    if (!isMarked && elsewhere() === undefined && !membership.crowded) return undefined
+    return moveToGroup(name, store(), backend).then(async (hasState) => {
       if (hasState) used()
       else state.otherCopyError = elsewhere
-      states.review()
+      if (isMarked) states.review()
+      if (!hasState && membership.crowded && elsewhere() === undefined) await states.checkBeyondView(name)
     })
   }
 

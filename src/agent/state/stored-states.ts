@@ -8,8 +8,9 @@ import {
   SHARED_STATE_PREFIX
 } from '../../../protocols/overlay/stored-copies.ts'
 import { fingerprint } from '../../base/core/fingerprint.ts'
+import type { Directory } from '../../directory/types.ts'
 import type { StoredCopies } from '../../membership/stored-copies.ts'
-import type { Pinning } from '../../membership/types.ts'
+import type { Membership, Pinning } from '../../membership/types.ts'
 import type { Store } from '../../storage/types.ts'
 import { agentOfKey, STATE_PREFIX, statePrefixOf } from './state.ts'
 
@@ -17,7 +18,8 @@ type Guard = () => MeshError | undefined
 
 export interface StoredStatesComponents {
   readonly self: string
-  readonly membership: Pick<Pinning, 'version'>
+  readonly membership: Pick<Membership & Pinning, 'version' | 'crowded'>
+  readonly directory: Pick<Directory, 'provide' | 'withdraw' | 'find' | 'forget'>
   readonly store: () => Pick<Store, 'id' | 'durable' | 'full' | 'keys' | 'version' | 'writeLater'>
   readonly copies: Pick<StoredCopies, 'hold' | 'holdAt' | 'release' | 'holderOf' | 'formerCopy' | 'revision'>
 }
@@ -49,12 +51,13 @@ export class StoredStates {
 
   announce(agent: string): void {
     if (this.#isEnding || this.#announced.has(agent) || this.#announced.size >= MAX_STORED_STATES) return
-    const { store, copies, membership } = this.#components
+    const { store, copies, membership, directory } = this.#components
     this.#announced.add(agent)
     // This store is the only writer of its copy, so no other copy covers it.
     const summary = { floor: 0, size: 1, heads: [[this.#writer, 1]] } as const
     if (store().durable) copies.holdAt(AGENT_STATE_PREFIX + agent, summary)
     else copies.hold(AGENT_STATE_PREFIX + agent, 1)
+    if (store().durable) directory.provide(directoryKeyOf(agent))
     this.version = membership.version
   }
 
@@ -72,13 +75,14 @@ export class StoredStates {
 
   /** Announces exactly the agents that have keys. */
   review(): void {
-    const { store, copies, membership } = this.#components
+    const { store, copies, membership, directory } = this.#components
     const keys = this.#isEnding ? [] : store().keys(STATE_PREFIX)
     const agents = new Set(keys.flatMap((key) => agentOfKey(key) ?? []))
     for (const agent of this.#announced) {
       if (agents.has(agent)) continue
       this.#announced.delete(agent)
       copies.release(AGENT_STATE_PREFIX + agent)
+      directory.withdraw(directoryKeyOf(agent))
       this.version = membership.version
     }
     for (const agent of agents) this.announce(agent)
@@ -89,16 +93,21 @@ export class StoredStates {
     if (this.#isEnding) this.review()
   }
 
-  /** Returns a function that gives an error while an agent with local state has state anywhere else. */
+  /**
+   * Returns a function that gives an error while an agent with local state has state anywhere else. A crowded view cannot
+   * rule that out, so its node only goes on with state that it has. No other node can have started a second copy since.
+   */
   guardLocal(agent: string): Guard {
-    const { store, copies } = this.#components
+    const { store, copies, membership } = this.#components
     const shared = SHARED_STATE_PREFIX + agent
-    return this.#cached(() => {
+    const hasState = (): boolean => this.has(agent) || (this.#isEnding && store().version(statePrefixOf(agent)) !== 0)
+    const known = this.#cached(() => {
       const holder = this.#holderOf(agent)
       if (holder !== undefined) return stateElsewhere(agent, holder)
       const isShared = store().version(shared) !== 0 || (copies.holderOf(shared) ?? copies.formerCopy(shared))
       return isShared ? stateInGroup(agent) : undefined
     })
+    return () => known() ?? (membership.crowded && !hasState() ? stateUnknown(agent) : undefined)
   }
 
   /** The same for a coordinated agent. State in another node's memory cannot move to the group, and that node's stop reports its loss. */
@@ -107,6 +116,20 @@ export class StoredStates {
       const holder = this.#holderOf(agent)
       return holder?.summary && stateElsewhere(agent, holder)
     })
+  }
+
+  /** Rejects if the directory lists another node, running or not, that stores local state of a coordinated agent. */
+  async checkBeyondView(agent: string): Promise<void> {
+    const { directory } = this.#components
+    const key = directoryKeyOf(agent)
+    const absent: string[] = []
+    directory.forget(key)
+    const [peer = absent[0]] = await Array.fromAsync(directory.find(key, { unreachable: (one) => absent.push(one) }))
+    if (peer === undefined) return
+    const message =
+      `Agent "${agent}" cannot start without state, because node ${peer} has had local state of it within the last hour. ` +
+      'Start it on that node first, where coordinated: true moves the state to the control plane.'
+    throw new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent, peer } })
   }
 
   /**
@@ -130,6 +153,18 @@ export class StoredStates {
       return error
     }
   }
+}
+
+/** No agent can have this name. */
+function directoryKeyOf(agent: string): string {
+  return `\0${AGENT_STATE_PREFIX}${fingerprint(agent)}`
+}
+
+function stateUnknown(agent: string): MeshError {
+  const message =
+    `Agent "${agent}" cannot start local state on this node, because the mesh has outgrown limits.members, and a node outside the view may have its state. ` +
+    'Register it with coordinated: true to share the state, or with coordinated: false for one copy per node.'
+  return new MeshError('ERR_CONFIG', message, { details: { key: 'coordinated', agent } })
 }
 
 function stateInGroup(agent: string): MeshError {
