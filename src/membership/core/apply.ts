@@ -104,7 +104,7 @@ function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry
   const { log } = member
   const { maxEntries, maxEntryBytes } = view.options
   if (entry.value !== undefined && !log.fits(entry, maxEntries, maxEntryBytes)) {
-    view.fullAt = Number.POSITIVE_INFINITY
+    view.truncated.add(member)
     // The new value does not fit, but the old one is stale and must go.
     const known = log.live.get(entry.key)
     if (known !== undefined && known.version < entry.version) applyEntry(view, member, { ...entry, value: undefined })

@@ -1,47 +1,71 @@
 /** Decides whether the view may lack a part of the mesh, because it or the views that supply it are too small. */
 
 import { NEED_KEY } from '../../../protocols/directory/constants.ts'
+import { propertyOf } from '../../../protocols/errors.ts'
+import { OVERLAY_KEY } from '../../../protocols/hyparview/constants.ts'
 import { announce } from './announce.ts'
 import { askFor } from './dissemination.ts'
 import type { Contact } from './view/contact.ts'
+import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
+
+/** A view is `easing` while it is still crowded although the cause ended at least a retention period ago. */
+type Crowding = 'none' | 'crowded' | 'easing'
 
 /**
  * Call it after every delta and at every tick. A node that is connected to all its members hears of any
  * further node from that node's own contacts, so the size of their views does not matter to it.
  */
 export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
-  const { room, live, contacts, steady } = view
+  const { room, live, contacts, steady, known, options } = view
   const sources = [...contacts.values()].filter(({ received, isJoining }) => received && !isJoining)
   // Once the node has joined, crowded peers that have room must not keep each other crowded.
-  const isLimited = ({ peer, isFull }: Contact): boolean => isFull || (!isJoined && isCrowded(view, peer) === true)
+  const isLimited = ({ peer, isFull }: Contact): boolean =>
+    isFull || (!isJoined && crowdingOf(known.get(peer)) !== 'none')
   const isSecondHand = live > contacts.size && sources.length > 0 && sources.every(isLimited)
-  if (room === 0 || isSecondHand) view.fullAt = Math.max(view.fullAt, steady)
-  if (view.fullAt >= steady) setCrowded(view, true)
-  else if (live === sources.length && hasHadRoom(view)) setCrowded(view, false)
+  if (isOverLimit(view) || isSecondHand) {
+    view.fullAt = steady
+    setCrowding(view, 'crowded')
+  } else if (view.partial && steady - view.fullAt >= options.retention)
+    setCrowding(view, live === sources.length ? 'none' : 'easing')
   if (view.isFull === (room === 0)) return
   view.isFull = room === 0
   // Views that agree exchange no digest, so the contacts would go on taking this one for full.
   if (room > 0) for (const contact of sources) askFor(view, contact, false)
 }
 
-/** The contact's view has the same hash. If it is crowded too, both may still be receiving the members that they lacked. */
+/** The contact's view has the same hash. If it is crowded too, both may lack the same members. */
 export function onAgreement(view: MembershipView, { peer, isFull }: Contact): void {
-  if (!view.partial || isFull || view.room === 0 || view.fullAt === Number.POSITIVE_INFINITY) return
-  if (hasHadRoom(view) || isCrowded(view, peer) === false) setCrowded(view, false)
+  if (!view.partial || isFull || isOverLimit(view)) return
+  const member = view.known.get(peer)
+  const isWhole = member !== undefined && crowdingOf(member) === 'none'
+  if (isWhole || (crowdingOf(view.own) === 'easing' && hasShrunk(view))) setCrowding(view, 'none')
 }
 
-function isCrowded(view: MembershipView, peer: string): boolean | undefined {
-  return view.known.get(peer)?.entries.has(NEED_KEY)
+/**
+ * After a mesh has shrunk, every view is crowded, so one has to end that by itself. Nodes that reach the mesh only through
+ * full views have room and agree too, but they see members that are not easing. A minimal client has no overlay and no view.
+ */
+function hasShrunk({ known, live }: MembershipView): boolean {
+  const members = [...known.values()]
+  if (members.some((member) => crowdingOf(member) === 'none' && member.entries.has(OVERLAY_KEY))) return false
+  return 2 * members.filter((member) => crowdingOf(member) === 'easing').length > live
 }
 
-function hasHadRoom({ steady, fullAt, options }: MembershipView): boolean {
-  return steady - fullAt >= options.retention
+function isOverLimit({ room, truncated }: MembershipView): boolean {
+  return room === 0 || truncated.size > 0
 }
 
-function setCrowded(view: MembershipView, partial: boolean): void {
-  if (view.partial === partial) return
-  view.partial = partial
-  announce(view, NEED_KEY, partial ? {} : undefined)
+function crowdingOf(member: MemberEntry | undefined): Crowding {
+  const value = member?.entries.get(NEED_KEY)?.value
+  if (value === undefined) return 'none'
+  return propertyOf(value, 'easing') === true ? 'easing' : 'crowded'
+}
+
+function setCrowding(view: MembershipView, crowding: Crowding): void {
+  if (crowdingOf(view.own) === crowding) return
+  announce(view, NEED_KEY, { none: undefined, crowded: {}, easing: { easing: true } }[crowding])
+  if (view.partial === (crowding !== 'none')) return
+  view.partial = !view.partial
   view.sink.push({ kind: 'crowded' })
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { OVERLAY_KEY } from '../../../protocols/hyparview/constants.ts'
 import type { DeltaItem } from '../../../protocols/overlay/messages.ts'
 import type { MembershipEffect } from '../../../src/membership/core/effects.ts'
 import { Network, type SimulatedNode, sign } from './network.ts'
@@ -147,6 +148,67 @@ describe('the exchange of large views', () => {
     network.run(10_000)
     assert.ok(!machine.crowded && !third.crowded)
     assert.equal([...machine.members()].length, 44)
+  })
+
+  /** Starts a node for each limit, and connects only the pairs in `links`. The first of a pair is the earlier node. */
+  function chain(limits: readonly number[], links: readonly (readonly [number, number])[]) {
+    const network = new Network({ seed: 1, membership: { bootstrapInterval: 1e9 } })
+    const machines = limits.map((maxMembers, i) => {
+      network.options.membership = { ...network.options.membership, maxMembers }
+      const bootstrap = links.filter(([, later]) => later === i).map(([earlier]) => `n${earlier}`)
+      const node = network.start(`n${i}`, { bootstrap: bootstrap.slice(0, 1), joins: true })
+      network.feed(node, { kind: 'sparse', sparse: true })
+      network.set(node.peer, OVERLAY_KEY, { type: 'hyparview' })
+      network.run(2_000)
+      for (const peer of bootstrap.slice(1)) network.connect(`n${i}`, peer)
+      return node.machine
+    })
+    return { network, machines }
+  }
+  const line = (size: number) => Array.from({ length: size - 1 }, (_, i) => [i, i + 1] as const)
+
+  for (const [rest, limit, behind] of [
+    ['whole', 5_000, 2],
+    ['whole', 5_000, 8],
+    ['full', 3, 2]
+  ] as const) {
+    it(`keeps ${behind} nodes crowded that reach ${rest} views only through a full one`, () => {
+      const limits = [...Array(8).fill(limit), 3, ...Array(behind).fill(5_000)]
+      const { network, machines } = chain(limits, line(limits.length))
+      network.run(200_000)
+      for (const machine of machines.slice(-behind)) {
+        assert.ok([...machine.members()].length < limits.length - 1)
+        assert.ok(machine.crowded)
+      }
+    })
+  }
+
+  for (const device of [8, 2]) {
+    it(`ends crowding in a mesh that shrinks, beside a view of ${device}`, () => {
+      const { network, machines } = chain([device, ...Array(11).fill(8)], line(12))
+      network.run(10_000)
+      assert.ok(machines.every(({ crowded }) => crowded))
+      for (let i = 11; i >= 7; i--) {
+        network.leave(`n${i}`)
+        network.run(1_000)
+      }
+      network.run(120_000)
+      assert.deepEqual(
+        machines.slice(0, 7).map(({ crowded }) => crowded),
+        [device === 2, ...Array(6).fill(false)]
+      )
+    })
+  }
+
+  it('is crowded only while it has a member whose entries have not fitted', () => {
+    const { network, a, b } = pair(3)
+    const oversized = { ...itemOf(9), entries: [{ key: 'a', version: 1, value: 'x'.repeat(9 * 2 ** 20) }] }
+    plant(a, network.now, [oversized])
+    network.run(100_000)
+    assert.ok(a.machine.crowded)
+    plant(b, network.now, [itemOf(9, 1, 'left')])
+    network.run(10_000)
+    assert.ok(!a.machine.crowded)
   })
 
   it('fetches no record again after a short stall', () => {

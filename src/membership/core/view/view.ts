@@ -71,8 +71,10 @@ export class MembershipView {
   partial = false
   /** The view had no room at its last review. */
   isFull = false
-  /** When the view, or those of all its contacts, were last full, in steady ms. It is infinite once a member's entries have not fitted. */
+  /** When the view, or those of all its contacts, were last full, in steady ms. */
   fullAt = Number.NEGATIVE_INFINITY
+  /** The live members of which an entry has not fitted. */
+  readonly truncated = new Set<MemberEntry>()
   /** An overlay manages the connections, so members are dialled only for occasional probes. */
   sparse = false
   /** Live members in `known`. */
@@ -216,6 +218,7 @@ export class MembershipView {
     this.expiring.add(member)
     this.doubted.delete(member)
     this.unconfirmed.delete(member)
+    this.truncated.delete(member)
     // Its version returns to 0, so a pending range of versions would be malformed.
     const pending = this.updates.get(member.peer)
     if (pending !== undefined) pending.after = undefined
