@@ -12,6 +12,8 @@ export const HOST_SIGNATURE_DOMAIN = 'phoenix-host-record:1:'
 
 /** Membership entry of a node whose view is partial and which therefore needs the DHT. */
 export const NEED_KEY = 'directory'
+/** Membership entry of a host with a name that is not in the DHT. */
+export const BACKLOG_KEY = 'directory-backlog'
 
 /** Rate limit on DHT bytes per peer. Announcing 20 names per second takes about 3,000 bytes per second. */
 export const TABLE_BYTES = { burst: 2 ** 20, perSecond: 8_192 } as const
@@ -24,7 +26,7 @@ export const MAX_AGENT_NAME_BYTES = 255
 /** Lifetime of a provider record in ms. A stale record costs a failed attempt, so libp2p's 48 hours are too long. */
 export const PROVIDER_LIFETIME = 3_600_000
 
-/** Maximum remaining lifetime of an incoming host record, in ms. */
+/** How long a node keeps a host record after it has received it, in ms. */
 export const MAX_HOST_RECORD_LIFETIME = 24 * 3_600_000
 
 /**

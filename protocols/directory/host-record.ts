@@ -4,7 +4,7 @@ import { concat } from '../envelope/bytes/bytes.ts'
 import { MeshError } from '../errors.ts'
 import type { OverlayRecord } from '../overlay/messages.ts'
 import { decodeSignedRecord, type Sign, signRecord, type Verify, verifySignedRecord } from '../overlay/record.ts'
-import { HOST_SIGNATURE_DOMAIN, MAX_HOST_RECORD_LIFETIME } from './constants.ts'
+import { HOST_SIGNATURE_DOMAIN } from './constants.ts'
 import { hostKey } from './keys.ts'
 
 /** A host record has the format of a member record. Its own domain keeps a peer from passing it off as one. */
@@ -16,20 +16,15 @@ export async function signHostRecord(record: OverlayRecord, sign: Sign): Promise
 }
 
 /**
- * Validates the DHT value under `/phoenix-host/<peer>`. It must be that peer's record, signed by it, unexpired and of
- * bounded lifetime. `now` is wall-clock ms. Throws `ERR_MALFORMED` or `ERR_UNTRUSTED`.
+ * Validates the DHT value under `/phoenix-host/<peer>`. It must be that peer's record, and signed by it. Clocks may
+ * differ, so `expires` only orders a host's records. Throws `ERR_MALFORMED` or `ERR_UNTRUSTED`.
  */
-export async function readHostRecord(
-  key: string,
-  blob: Uint8Array,
-  now: number,
-  verify: Verify
-): Promise<OverlayRecord> {
+export async function readHostRecord(key: string, blob: Uint8Array, verify: Verify): Promise<OverlayRecord> {
   const { record } = decodeSignedRecord(blob)
-  // Run the cheap checks before verifying the signature.
-  if (key !== hostKey(record.peer)) throw refused(key, `it is the record of ${record.peer}`)
-  if (record.expires <= now) throw refused(key, 'it has expired')
-  if (record.expires > now + MAX_HOST_RECORD_LIFETIME) throw refused(key, 'its expiry is too far in the future')
+  if (key !== hostKey(record.peer))
+    throw new MeshError('ERR_UNTRUSTED', `Record under ${key} refused: it is the record of ${record.peer}`, {
+      details: { key }
+    })
   await verifySignedRecord(blob, (peer, input, signature) => verify(peer, concat(DOMAIN, input), signature))
   return record
 }
@@ -57,8 +52,4 @@ function tryRead(blob: Uint8Array): OverlayRecord | undefined {
   } catch {
     return undefined
   }
-}
-
-function refused(key: string, why: string): MeshError {
-  return new MeshError('ERR_UNTRUSTED', `Record under ${key} refused: ${why}`, { details: { key } })
 }

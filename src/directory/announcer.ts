@@ -1,6 +1,6 @@
 /** Publishes this node's host record and agent names in the DHT, following the announcement schedule. */
 
-import { MAX_HOST_RECORD_LIFETIME, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
+import { BACKLOG_KEY, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
 import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -20,17 +20,22 @@ const SCHEDULE: ScheduleOptions = { retryAfter: 5_000, gap: 50, concurrency: 4 }
  * half expired, when this node has been away or has moved, or when the nodes that hold the records may have changed.
  */
 export class DirectoryAnnouncer {
-  isRunning = false
+  /** Whether the membership entry says that a name is not in the DHT. */
+  hasBacklog = false
+  #isRunning = false
   readonly #c: DirectoryInit
   readonly #schedule: AnnouncementSchedule
   #turnover = new Turnover(0, 0)
-  /** The state of each provided name. It has a promise only while its first announcement is awaited. */
-  readonly #known = new Map<string, 'pending' | PromiseWithResolvers<void> | 'announced'>()
+  readonly #known = new Set<string>()
+  /** The provided names that are not in the DHT. A name has a promise only while its announcement is awaited. */
+  readonly #backlog = new Map<string, PromiseWithResolvers<void> | undefined>()
   readonly #ending = new AbortController()
   /** The situation when the round began. `at` is wall-clock ms, because the monotonic clock stands still during a sleep. */
   #began = { at: 0, situation: '' }
   /** The round's attempt to store the host record, unless that has failed. */
   #stored: Promise<void> | undefined
+  /** The expiry of the latest host record. The later one wins, so it rises even if the clock is set back. */
+  #expires = 0
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
 
@@ -44,38 +49,46 @@ export class DirectoryAnnouncer {
 
   start(): void {
     if (this.#ending.signal.aborted) return
-    this.isRunning = true
+    this.#isRunning = true
     this.#pump()
   }
 
   pause(): void {
-    this.isRunning = false
+    this.#isRunning = false
     this.#timer?.cancel()
     this.#checkTimer?.cancel()
     this.#checkTimer = undefined
-    for (const [name, state] of this.#known) {
-      if (typeof state === 'object') state.resolve()
-      this.#known.set(name, 'pending')
+    for (const name of this.#known) {
+      this.#backlog.get(name)?.resolve()
+      this.#backlog.set(name, undefined)
       this.#dropLocalRecord(name)
     }
+    this.#reportBacklog()
   }
 
   stop(): void {
     this.#ending.abort()
-    for (const name of this.#known.keys()) this.#giveUp(name, stoppedError())
+    for (const name of this.#known) this.#giveUp(name, stoppedError())
     this.pause()
   }
 
   provide(name: string): void {
     agentKey(name)
     if (this.#known.has(name)) return
-    this.#known.set(name, 'pending')
+    this.#known.add(name)
+    this.#backlog.set(name, undefined)
+    this.#reportBacklog()
     this.#schedule.add(name, this.#c.clock.monotonic())
     this.#pump()
   }
 
+  provides(name: string): boolean {
+    return this.#known.has(name)
+  }
+
   withdraw(name: string): void {
     this.#giveUp(name, notProvided(name))
+    this.#reportBacklog()
     this.#schedule.remove(name)
     this.#dropLocalRecord(name)
   }
@@ -87,14 +100,20 @@ export class DirectoryAnnouncer {
 
   async provided(name: string): Promise<void> {
     if (this.#ending.signal.aborted) throw stoppedError()
-    let state = this.#known.get(name)
-    if (state === undefined) throw notProvided(name)
-    if (state === 'pending') this.#known.set(name, (state = Promise.withResolvers()))
-    if (state !== 'announced') await state.promise
+    if (!this.#known.has(name)) throw notProvided(name)
+    if (this.#backlog.has(name)) this.#backlog.set(name, this.#backlog.get(name) ?? Promise.withResolvers())
+    await this.#backlog.get(name)?.promise
+  }
+
+  #reportBacklog(): void {
+    if (this.hasBacklog === this.#backlog.size > 0 || this.#ending.signal.aborted) return
+    this.hasBacklog = !this.hasBacklog
+    if (this.hasBacklog) this.#c.membership.set(BACKLOG_KEY, true)
+    else this.#c.membership.delete(BACKLOG_KEY)
   }
 
   #pump(): void {
-    if (!this.isRunning || this.#known.size === 0) return
+    if (!this.#isRunning || this.#known.size === 0) return
     if (this.#checkTimer === undefined) {
       this.#beginRound()
       this.#scheduleCheck()
@@ -119,19 +138,19 @@ export class DirectoryAnnouncer {
       succeeded = false
     }
     this.#schedule.done()
-    const state = this.#known.get(name)
-    if (state !== undefined && !succeeded) this.#schedule.retry(name, this.#c.clock.monotonic())
-    else if (state !== undefined) {
-      this.#known.set(name, 'announced')
-      if (typeof state === 'object') state.resolve()
-    }
+    if (succeeded) {
+      this.#backlog.get(name)?.resolve()
+      // A pause has put every name back into the backlog.
+      if (this.#isRunning) this.#backlog.delete(name)
+      this.#reportBacklog()
+    } else if (this.#known.has(name)) this.#schedule.retry(name, this.#c.clock.monotonic())
     this.#pump()
   }
 
   #giveUp(name: string, error: MeshError): void {
-    const state = this.#known.get(name)
+    this.#backlog.get(name)?.reject(error)
+    this.#backlog.delete(name)
     this.#known.delete(name)
-    if (typeof state === 'object') state.reject(error)
   }
 
   #situation(): string {
@@ -141,10 +160,14 @@ export class DirectoryAnnouncer {
 
   #beginRound(): void {
     const { clock, membership } = this.#c
+    // After a long sleep, the other nodes have dropped the records.
+    if (clock.now() - this.#began.at >= PROVIDER_LIFETIME)
+      for (const name of this.#known) this.#backlog.set(name, this.#backlog.get(name))
+    this.#reportBacklog()
     this.#began = { at: clock.now(), situation: this.#situation() }
     this.#turnover = new Turnover([...membership.members()].length, clock.now())
     this.#stored = undefined
-    for (const name of this.#known.keys()) this.#schedule.renew(name, clock.monotonic())
+    for (const name of this.#known) this.#schedule.renew(name, clock.monotonic())
   }
 
   /** A node without names needs no timer. Its next name begins a round. */
@@ -162,9 +185,8 @@ export class DirectoryAnnouncer {
   async #storeRecord(): Promise<void> {
     const { host, routing, clock, membership } = this.#c
     try {
-      // Peers judge the expiry by their own clocks, so it lies in the middle of the range that they accept.
-      const record = { ...membership.self, expires: Math.floor(clock.now() + MAX_HOST_RECORD_LIFETIME / 2) }
-      const blob = await signHostRecord(record, (bytes) => host.sign(bytes))
+      this.#expires = Math.max(this.#expires + 1, Math.floor(clock.now() + PROVIDER_LIFETIME))
+      const blob = await signHostRecord({ ...membership.self, expires: this.#expires }, (bytes) => host.sign(bytes))
       const taken = await routing.put(hostKey(host.peer), blob, { signal: this.#ending.signal })
       if (taken === 0) throw new MeshError('ERR_PEER_UNREACHABLE', "No DHT peer accepted this node's host record.")
     } catch (error) {

@@ -1,26 +1,27 @@
 import { HOST_PREFIX } from '../../protocols/directory/constants.ts'
 import { newestHostRecord, readHostRecord } from '../../protocols/directory/host-record.ts'
 import { DirectoryAnnouncer } from './announcer.ts'
+import { Backlogs } from './backlogs.ts'
 import { ProviderLookup } from './provider-lookup.ts'
 import type { Directory, DirectoryInit } from './types.ts'
 
 /**
- * Creates the DHT-based agent directory. The validators are registered immediately, so the node never serves forged,
- * expired or oversized records.
+ * Creates the DHT-based agent directory. The validators are registered immediately, so the node never serves forged
+ * or oversized records.
  *
  * @example
- * const directory = createDirectory({ host, routing, clock, membership })
+ * const directory = createDirectory({ host, routing, links, clock, membership })
  * directory.start()
  * directory.provide('worker')
  * for await (const peer of directory.find('planner', { signal })) console.log(peer)
  */
 export function createDirectory(init: DirectoryInit): Directory {
-  const { host, routing, clock } = init
+  const { host, routing } = init
   const announcer = new DirectoryAnnouncer(init)
-  const finder = new ProviderLookup(init)
+  const finder = new ProviderLookup(init, new Backlogs(init, announcer))
   routing.validate(HOST_PREFIX, async (key, blob) => {
     try {
-      await readHostRecord(key, blob, clock.now(), (...signed) => host.verify(...signed))
+      await readHostRecord(key, blob, (...signed) => host.verify(...signed))
       return true
     } catch {
       return false
@@ -28,10 +29,7 @@ export function createDirectory(init: DirectoryInit): Directory {
   })
   routing.select(HOST_PREFIX, (_key, blobs) => newestHostRecord(blobs))
   return {
-    start: () => {
-      if (!announcer.isRunning) finder.neededSince = clock.monotonic()
-      announcer.start()
-    },
+    start: () => announcer.start(),
     pause: () => announcer.pause(),
     stop: () => announcer.stop(),
     provide: (name) => announcer.provide(name),

@@ -6,15 +6,12 @@ import { MeshError } from '../../protocols/errors.ts'
 import { abortable, aborted, handled, sleep } from '../base/deadline.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { WaitOptions } from '../base/ports.ts'
+import { type Backlogs, RETRY_FOR_MS, RETRY_MS } from './backlogs.ts'
 import { ExpiringCache } from './cache.ts'
 import type { DirectoryInit, FindOptions, Location } from './types.ts'
 
 /** Providers that one lookup dials at a time. After a deployment, most of them have stopped. */
 const MAX_CONCURRENT_DIALS = 16
-/** Hosts begin to announce when the first view fills up. That takes them about this long, and the time of three queries. */
-const WARM_UP_MS = 3_000
-const WARM_UP_POLL_MS = 500
-const MAX_QUERY_MS = 10_000
 const CACHE_ENTRIES = 4_096
 /** How long found hosts are cached, and how long an empty result is. The latter limits lookups for a wrong name. */
 const POSITIVE_TTL_MS = 30_000
@@ -22,13 +19,13 @@ const NEGATIVE_TTL_MS = 2_000
 
 /** A provider record outlives its host by up to an hour, so a provider counts only once it is connected. */
 export class ProviderLookup {
-  /** When this node learned that the directory is needed, in monotonic ms. */
-  neededSince = Number.NEGATIVE_INFINITY
   readonly #c: DirectoryInit
+  readonly #backlogs: Backlogs
   readonly #names = new ExpiringCache<readonly string[]>(CACHE_ENTRIES)
 
-  constructor(components: DirectoryInit) {
+  constructor(components: DirectoryInit, backlogs: Backlogs) {
     this.#c = components
+    this.#backlogs = backlogs
   }
 
   async *find(name: string, { signal, unreachable }: FindOptions): AsyncIterable<string> {
@@ -70,14 +67,19 @@ export class ProviderLookup {
     const limiter = new Limiter(MAX_CONCURRENT_DIALS)
     const visits = new Map([[host.peer, Promise.resolve()]])
     const reach = async (peer: string): Promise<void> => visit(peer, await this.#reach(peer, signal))
+    const add = (peer: string): void => {
+      if (!visits.has(peer)) visits.set(peer, handled(limiter.run(() => reach(peer))))
+    }
+    const [key, until] = [agentKey(name), clock.monotonic() + RETRY_FOR_MS]
     try {
       for (;;) {
-        const began = clock.monotonic()
-        for await (const peer of routing.findProviders(agentKey(name), { signal }))
-          if (!visits.has(peer)) visits.set(peer, handled(limiter.run(() => reach(peer))))
-        const took = Math.min(MAX_QUERY_MS, clock.monotonic() - began)
-        if (began >= this.neededSince + WARM_UP_MS + 3 * took) break
-        await abortable(sleep(clock, WARM_UP_POLL_MS), signal)
+        // The query starts after the list is known, so it finds the records of every host that is no longer listed.
+        const isListed = await abortable(this.#backlogs.refresh(), signal)
+        const asked = isListed ? this.#backlogs.search(name, add) : Promise.resolve(false)
+        for await (const peer of routing.findProviders(key, { signal })) add(peer)
+        if (await abortable(asked, signal)) break
+        if (clock.monotonic() >= until) throw stillAnnouncing(name)
+        await abortable(sleep(clock, RETRY_MS), signal)
       }
     } finally {
       await Promise.allSettled(visits.values())
@@ -103,16 +105,21 @@ export class ProviderLookup {
 
   /** Rejects if the query fails, because the host may well be running. */
   async locate(peer: string, options: WaitOptions): Promise<Location | undefined> {
-    const { host, routing, clock } = this.#c
+    const { host, routing } = this.#c
     const key = hostKey(peer)
     const blob = await routing.get(key, options)
     if (blob === undefined) return undefined
     try {
-      const { addresses } = await readHostRecord(key, blob, clock.now(), (...signed) => host.verify(...signed))
+      const { addresses } = await readHostRecord(key, blob, (...signed) => host.verify(...signed))
       return { peer, addresses }
     } catch (error) {
       if (error instanceof MeshError) return undefined
       throw error
     }
   }
+}
+
+function stillAnnouncing(name: string): MeshError {
+  const message = `The lookup of ${JSON.stringify(name)} is incomplete, because hosts outside this node's view are still announcing their names and could not all be asked. Retry later, or raise limits.members.`
+  return new MeshError('ERR_OVERLOADED', message)
 }

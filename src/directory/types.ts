@@ -1,6 +1,7 @@
 /** Types of the agent directory. */
 
 import type { Clock, ContentRouting, Host, WaitOptions } from '../base/ports.ts'
+import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { ScheduleOptions } from './core/schedule.ts'
 
@@ -33,7 +34,8 @@ export interface Directory {
   withdraw(name: string): void
   /**
    * Yields the other hosts of a name as they accept a connection. Each step has its own timeout, so a lookup that
-   * advances is never cut short. Throws `ERR_ABORTED`, or the DHT's error after the hosts found so far.
+   * advances is never cut short. Throws `ERR_ABORTED`. After the hosts found so far, it throws the DHT's error, or
+   * `ERR_OVERLOADED` if the hosts that are still announcing could not all be asked.
    */
   find(name: string, options?: FindOptions): AsyncIterable<string>
   /** Returns the addresses of a host that has announced a name, or undefined if it has no valid record. */
@@ -50,8 +52,9 @@ export interface ProviderTable extends ContentRouting {
 export interface DirectoryInit {
   host: Host
   routing: ProviderTable
+  links: Pick<Links, 'register' | 'to'>
   clock: Clock
-  membership: Pick<Membership, 'self' | 'joins' | 'members' | 'subscribe'>
+  membership: Pick<Membership, 'self' | 'joins' | 'members' | 'subscribe' | 'crowded' | 'whenJoined' | 'set' | 'delete'>
   /** Overrides the pace of announcements. */
   schedule?: Partial<ScheduleOptions>
 }

@@ -205,7 +205,7 @@ export class Services {
     reportAbsences(membership, links.reconnections)
     membership.onExcused = (peer, until) => links.reconnections.excuse(peer, until)
     this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
-    const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, membership }))
+    const directory = (this.directory = createDirectory({ host, routing: network.routing, links, clock, membership }))
     whenNeeded(membership, (isNeeded) => (isNeeded ? directory.start() : directory.pause()))
     const pins = new SharedPins(membership)
     const networkTier = {

@@ -1,6 +1,6 @@
 /** The slow path of routing: waits for capacity or looks up a name when the router has no available instance. */
 
-import { type MeshError, wasThrown } from '../../protocols/errors.ts'
+import { type MeshError, propertyOf, wasThrown } from '../../protocols/errors.ts'
 import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import { type ProgressBounds, type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Clock, Host } from '../base/ports.ts'
@@ -178,7 +178,7 @@ export class Resolver {
     return search
   }
 
-  /** Resolves once a lookup has added an instance to the router. Rejects with `ERR_NO_RESPONDERS`, `ERR_CIRCUIT_OPEN` or `ERR_NOT_JOINED`. */
+  /** Resolves once a lookup has added an instance to the router. Rejects with `ERR_NO_RESPONDERS`, `ERR_CIRCUIT_OPEN`, `ERR_NOT_JOINED` or `ERR_OVERLOADED`. */
   find(name: string, constraints: RouteConstraints | undefined): Promise<void> {
     const { router, membership, foreign } = this.#components
     const { peer, instance, key } = constraints ?? {}
@@ -302,20 +302,20 @@ export class Resolver {
       found.resolve()
       return ++count >= MAX_RESULTS
     }
-    void this.#queryDirectory(name, constraints, onResult).then((isComplete) => {
-      // If no peer has answered, the agent may well exist.
-      const isCutOff = !isComplete && count === 0 && otherwise.code === 'ERR_NO_RESPONDERS'
-      found.reject(isCutOff ? this.membership.notJoined() : otherwise)
+    void this.#queryDirectory(name, constraints, onResult).then((failure) => {
+      // If the lookup has failed, the agent may well exist.
+      if (failure === undefined || count > 0 || otherwise.code !== 'ERR_NO_RESPONDERS') found.reject(otherwise)
+      else found.reject(propertyOf(failure, 'code') === 'ERR_OVERLOADED' ? failure : this.membership.notJoined())
     })
     return found.promise
   }
 
-  /** `onResult` is called for each usable host, and ends the search by returning true. Resolves with false if the lookup fails. */
+  /** `onResult` is called for each usable host, and ends the search by returning true. Resolves with the lookup's error, if any. */
   async #queryDirectory(
     name: string,
     constraints: RouteConstraints | undefined,
     onResult: () => boolean
-  ): Promise<boolean> {
+  ): Promise<unknown> {
     const { directory, router, clock } = this.#components
     const queries = this.#queries.get(name) ?? { running: 0, endedAt: 0 }
     this.#queries.touch(name, queries)
@@ -326,10 +326,10 @@ export class Resolver {
         if (!router.group(name)?.targets.has(peer)) this.#addTemporaryRoute(name, peer, true)
         if (router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()) break
       }
-      return true
-    } catch {
+      return undefined
+    } catch (error) {
       // The hosts found so far stay in the router.
-      return false
+      return error
     } finally {
       queries.running--
       queries.endedAt = clock.monotonic()

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
+import { BACKLOG_KEY } from '../../protocols/directory/constants.ts'
+import { newestHostRecord } from '../../protocols/directory/host-record.ts'
 import { createDirectory } from '../../src/directory/directory.ts'
 import type { Directory } from '../../src/directory/types.ts'
 import { loadIdentity } from '../../src/network/crypto/identity.ts'
-import { blobOf, FakeView, hostOf, ManualClock, TableInMemory, unreachable } from './table.ts'
+import { blobOf, FakeView, hostOf, ManualClock, NO_LINKS, TableInMemory, unreachable } from './table.ts'
 
 const MINUTE = 60_000
 
@@ -25,7 +27,13 @@ describe('the directory', () => {
     stopped = new Set()
     moved = new Set()
     view = new FakeView('self')
-    directory = createDirectory({ host: hostOf('self', stopped, moved), routing: table, clock, membership: view })
+    directory = createDirectory({
+      host: hostOf('self', stopped, moved),
+      routing: table,
+      links: NO_LINKS,
+      clock,
+      membership: view
+    })
     for (const peer of peers) table.values.set(`/phoenix-host/${peer}`, await blobOf(peer, clock.now() + 10 * MINUTE))
   })
   afterEach(() => directory.stop())
@@ -130,6 +138,33 @@ describe('the directory', () => {
       assert.deepEqual(await counts(), [2, 5])
     })
 
+    it('has a membership entry while a name is not in the DHT', async () => {
+      const hasBacklog = (): boolean => view.entries.has(BACKLOG_KEY)
+      directory.provide('gone')
+      assert.ok(hasBacklog(), 'before the start')
+      directory.withdraw('gone')
+      assert.ok(!hasBacklog())
+      await announced()
+      table.failure = unreachable
+      await clock.advance(31 * MINUTE)
+      assert.ok(!hasBacklog(), 'during a renewal')
+      clock.slept += 120 * MINUTE
+      await clock.advance(MINUTE)
+      assert.ok(hasBacklog(), 'after the records have expired')
+      table.failure = undefined
+      await clock.advance(MINUTE)
+      assert.ok(!hasBacklog())
+      directory.pause()
+      assert.ok(hasBacklog(), 'during a pause')
+    })
+
+    it('ranks its next host record higher although the clock was set back', async () => {
+      await announced()
+      clock.slept -= 2_000 * MINUTE
+      await clock.advance(MINUTE)
+      assert.equal(newestHostRecord(table.puts), 1)
+    })
+
     it('rejects when the name is not provided or is invalid', async () => {
       await assert.rejects(directory.provided('nobody'), { code: 'ERR_NO_RESPONDERS' })
       assert.throws(() => directory.provide(''), { code: 'ERR_LIMIT' })
@@ -162,15 +197,15 @@ describe('the directory', () => {
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
     })
 
-    it('takes no addresses from a record that is missing, expired, forged or garbage', async () => {
+    it('takes no addresses from a record that is missing, of another host, forged or garbage', async () => {
       for (const peer of peers) moved.add(peer)
-      const [missing, expired, forged] = peers as [string, string, string]
+      const [missing, other, forged] = peers as [string, string, string]
       table.values.delete(`/phoenix-host/${missing}`)
-      table.values.set(`/phoenix-host/${expired}`, await blobOf(expired, clock.now()))
+      table.values.set(`/phoenix-host/${other}`, await blobOf(missing, clock.now()))
       table.values.set(`/phoenix-host/${forged}`, await blobOf(forged, clock.now() + MINUTE, missing))
       assert.deepEqual(await find('worker'), [])
       await clock.advance(3_000)
-      table.values.set(`/phoenix-host/${expired}`, Uint8Array.of(7))
+      table.values.set(`/phoenix-host/${other}`, Uint8Array.of(7))
       assert.deepEqual(await find('worker'), [])
     })
 

@@ -7,7 +7,7 @@ import { createNode } from '../../src/index.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { Loopback, until } from '../network/loopback.ts'
-import { FakeView } from './table.ts'
+import { FakeView, NO_LINKS } from './table.ts'
 
 const HOUR = 3_600_000
 
@@ -36,7 +36,7 @@ describe('the directory on a real DHT', () => {
     const { host, routing } = network
     const schedule = { retryAfter: 200, gap: 5 }
     const membership = new FakeView(host.peer, host.addresses())
-    const directory = createDirectory({ host, routing, clock: systemClock, membership, schedule })
+    const directory = createDirectory({ host, routing, links: NO_LINKS, clock: systemClock, membership, schedule })
     directory.start()
     return directory
   }
@@ -107,7 +107,21 @@ describe('the directory on a real DHT', () => {
     assert.deepEqual([...copy], [['model', 'small']])
   })
 
-  it('rejects records with a wrong key, signer, expiry, size or encoding', async () => {
+  it('finds the last name of a host that has only begun to announce [slow]', async () => {
+    const options = { logger: false, listen: ['127.0.0.1:0'] } as const
+    await using seed = await createNode(options)
+    await using host = await createNode({ ...options, bootstrap: seed.multiaddrs })
+    await host.ready()
+    const handle = { ping: () => 'pong' }
+    await Promise.all(Array.from({ length: 300 }, (_, n) => host.agent(`worker-${n}`, { handle })))
+    await using device = await createNode({ ...options, bootstrap: seed.multiaddrs, limits: { members: 1 } })
+    await device.ready()
+    const caller = await device.agent('caller')
+    assert.equal((await caller.request('worker-299', null, { type: 'ping' })).data, 'pong')
+    assert.equal((await device.discover({ name: 'worker-298' })).length, 1)
+  })
+
+  it('rejects records with a wrong key, signer, size or encoding', async () => {
     const [a, b, forger] = await loopback.startMany(3)
     const directories = await Promise.all([a!, b!].map((node) => directoryOf(node)))
     // Disable the forger's own validation, which would block the put.
@@ -120,8 +134,6 @@ describe('the directory on a real DHT', () => {
     const forgeries: Array<[string, string, Uint8Array]> = [
       ['signed by another', a!.host.peer, signedByForger],
       ['of another peer', a!.host.peer, (await recordOf(forger!)).blob],
-      ['expired', forger!.host.peer, (await recordOf(forger!, { expires: Date.now() - 1 })).blob],
-      ['immortal', forger!.host.peer, (await recordOf(forger!, { expires: Date.now() + 48 * HOUR })).blob],
       ['oversized', forger!.host.peer, new Uint8Array(20_000)],
       ['garbage', forger!.host.peer, Uint8Array.of(1, 2, 3)]
     ]
@@ -133,14 +145,15 @@ describe('the directory on a real DHT', () => {
     for (const directory of directories) directory.stop()
   })
 
-  it('omits records that expired after they were stored [slow]', async () => {
-    const [a, b, c] = await loopback.startMany(3)
-    const directories = await Promise.all([a!, b!, c!].map((node) => directoryOf(node)))
+  it('stores the record of a host whose clock is days off', async () => {
+    const [a, b] = await loopback.startMany(2)
+    const directories = await Promise.all([a!, b!].map((node) => directoryOf(node)))
     const key = hostKey(a!.host.peer)
-    const record = await recordOf(a!, { expires: Date.now() + 2_000 })
-    assert.ok((await a!.routing.put(key, record.blob)) > 0)
-    assert.deepEqual(await b!.routing.get(key), record.blob)
-    await until(async () => (await b!.routing.get(key)) === undefined)
+    for (const offset of [-48 * HOUR, 48 * HOUR]) {
+      const { blob } = await recordOf(a!, { expires: Date.now() + offset })
+      assert.ok((await a!.routing.put(key, blob)) > 0)
+      assert.deepEqual(await b!.routing.get(key), blob)
+    }
     for (const directory of directories) directory.stop()
   })
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Node } from '../../src/index.ts'
+import { defineAgent, type Node } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
 const SMALL = { limits: { members: 3 }, overlay: { type: 'hyparview', activeView: 3 } } as const
@@ -14,6 +14,24 @@ async function strangers(options: object = {}, size = 10): Promise<[Mesh, number
     if (i > 0 && j > 0) return [mesh, i, j]
   }
   throw new Error('Every view has the whole mesh.')
+}
+
+async function hostMany(node: Node, count: number): Promise<void> {
+  const contractOf = (n: number) => defineAgent({ name: `worker-${n}`, tags: [`tag-${n}`], requests: { ping: {} } })
+  const host = (n: number) => node.agent(contractOf(n), { handle: { ping: () => 'pong' } })
+  await Promise.all(Array.from({ length: count }, (_, n) => host(n)))
+}
+
+/** Calls and discovers one agent of `hostMany`, and looks for an agent that does not exist. */
+async function assertFinds(node: Node, n: number): Promise<void> {
+  const found = node.discover({ tag: `tag-${n}` })
+  const caller = await node.agent('caller')
+  assert.equal((await caller.request(`worker-${n}`, null, { type: 'ping' })).data, 'pong')
+  assert.deepEqual(
+    (await found).map(({ name }) => name),
+    [`worker-${n}`]
+  )
+  await assert.rejects(caller.request('nobody', null), { code: 'ERR_NO_RESPONDERS' })
 }
 
 describe('a view that cannot hold the mesh', () => {
@@ -64,6 +82,29 @@ describe('a view that cannot hold the mesh', () => {
     const caller = await device.agent('caller')
     await Promise.all(hosts.map(({ name }) => caller.request(name, null, { type: 'ping' })))
     assert.equal((await found).length, 6)
+  })
+
+  for (const [views, options] of [
+    ['a whole view', {}],
+    ['no whole view', SMALL]
+  ] as const) {
+    it(`finds the last name of a host that has only begun to announce, with ${views}`, async () => {
+      mesh = await createMesh({ nodes: [options, options, ...Array(8).fill(SMALL)], ready: false })
+      const late = [...mesh.nodes.keys()].slice(2)
+      for (const index of late) mesh.crash(index)
+      await hostMany(mesh.nodes[1]!, 300)
+      await mesh.advance(5_000)
+      for (const index of late) await (await mesh.restart(index)).ready()
+      const strangers = mesh.nodes.slice(2).filter((node) => !knows(node, mesh.nodes[1]!))
+      assert.ok(strangers.length > 0)
+      await Promise.all(strangers.map((node) => assertFinds(node, 299)))
+    })
+  }
+
+  it('finds an agent although the clocks are days apart', async () => {
+    ;[mesh, i, j] = await strangers({ clockSkew: 1_000 * 86_400_000 })
+    await hostMany(mesh.nodes[i]!, 1)
+    await assertFinds(mesh.nodes[j]!, 0)
   })
 
   it('waits for a lookup that is slow, and takes a failed one for no proof [slow]', async () => {

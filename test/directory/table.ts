@@ -1,7 +1,8 @@
+import assert from 'node:assert/strict'
 import { signHostRecord } from '../../protocols/directory/host-record.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, Host, Timer } from '../../src/base/ports.ts'
-import type { ProviderTable } from '../../src/directory/types.ts'
+import type { DirectoryInit, ProviderTable } from '../../src/directory/types.ts'
 import type { Member, MemberRecord, MembershipEvent } from '../../src/membership/core/types.ts'
 
 /** A manually advanced clock. */
@@ -43,6 +44,7 @@ export class TableInMemory implements ProviderTable {
   readonly providers = new Map<string, string[]>()
   readonly values = new Map<string, Uint8Array>()
   readonly calls: string[] = []
+  readonly puts: Uint8Array[] = []
   refusesPuts = false
   failure: Error | undefined
   self = 'self'
@@ -65,7 +67,8 @@ export class TableInMemory implements ProviderTable {
     if (this.failure !== undefined) throw this.failure
   }
 
-  async put(key: string): Promise<number> {
+  async put(key: string, value: Uint8Array): Promise<number> {
+    this.puts.push(value)
     this.calls.push(`put ${key}`)
     return this.refusesPuts ? 0 : 3
   }
@@ -84,7 +87,12 @@ export class TableInMemory implements ProviderTable {
 export class FakeView {
   self: MemberRecord
   joins = 1
-  emit: (event: MembershipEvent) => void = () => {}
+  crowded = false
+  readonly entries = new Map<string, unknown>()
+  readonly #listeners: Array<(event: MembershipEvent) => void> = []
+  whenJoined = () => undefined
+  set = (key: string, value: unknown) => this.entries.set(key, value).size
+  delete = (key: string) => Number(this.entries.delete(key))
 
   constructor(peer: string, addresses: readonly string[] = []) {
     this.self = { peer, name: 'test', region: undefined, zone: undefined, addresses, incarnation: 1 }
@@ -99,10 +107,17 @@ export class FakeView {
   }
 
   subscribe(listener: (event: MembershipEvent) => void): () => void {
-    this.emit = listener
+    this.#listeners.push(listener)
     return () => {}
   }
+
+  emit(event: MembershipEvent): void {
+    for (const listener of this.#listeners) listener(event)
+  }
 }
+
+/** No member of a `FakeView` has a backlog, so the directory opens no link. */
+export const NO_LINKS: DirectoryInit['links'] = { register: () => {}, to: () => assert.fail('a link was opened') }
 
 /** A fake host that signs with its name, which is enough to detect forgery here. It reaches a `moved` peer once it has learned its addresses. */
 export const hostOf = (peer: string, stopped = new Set<string>(), moved = new Set<string>()): Host =>

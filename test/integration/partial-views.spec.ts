@@ -121,7 +121,6 @@ describe('twenty nodes with views of five members [slow]', () => {
       }
       assert.equal(await put(key, await forge(Date.now() + 60_000)), 0, 'signed by another')
       const own = hostKey(host.peer)
-      assert.equal(await put(own, await forge(Date.now() - 1, host.peer)), 0, 'expired')
       assert.ok((await put(own, await forge(Date.now() + 60_000, host.peer))) > 0, 'its own')
       assert.deepEqual(await routing.get(key), genuine)
       // Any peer can claim to provide a name. A caller finds no agent there and tries the next provider.

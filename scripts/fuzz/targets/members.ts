@@ -1,6 +1,7 @@
 /** Fuzz targets for membership, overlays and shared state. */
 
 import * as detour from '../../../protocols/detour/codec.ts'
+import * as backlogs from '../../../protocols/directory/inquiry.ts'
 import { decodeHyParView, encodeHyParView } from '../../../protocols/hyparview/codec.ts'
 import { FRAME as HYPARVIEW } from '../../../protocols/hyparview/constants.ts'
 import type { HyParViewMessage } from '../../../protocols/hyparview/messages.ts'
@@ -187,6 +188,15 @@ export const members: readonly Target[] = [
     read: detour.decodeRequest,
     write: (request) => (request === undefined ? new Uint8Array(1) : detour.encodeRequest(request)),
     values: [{ target: peer, ttl: 2, path: ['origin', 'relay'] }]
+  }),
+  target<backlogs.BacklogMessage>({
+    name: 'directory backlogs',
+    read: framed(backlogs.decodeBacklog),
+    write: (message) => frame({ kind: backlogs.Kind[message.kind], body: backlogs.encodeBacklog(message) }),
+    values: [
+      { kind: 'inquiry', id: 1, name: 'worker' },
+      { kind: 'answer', id: 1, provides: false, hasBacklog: true, hosts: [[peer, ['/ip4/127.0.0.1/tcp/1']]] }
+    ]
   }),
   target({
     name: 'founding entry',

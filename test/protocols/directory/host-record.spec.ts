@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import fc from 'fast-check'
-import { MAX_HOST_RECORD_LIFETIME } from '../../../protocols/directory/constants.ts'
 import { newestHostRecord, readHostRecord, signHostRecord } from '../../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../../protocols/directory/keys.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -35,29 +34,24 @@ describe('host records', () => {
 
   it('cannot be exchanged with member records', async () => {
     const { blob } = await signRecord(record, sign)
-    await assert.rejects(readHostRecord(hostKey(record.peer), blob, NOW, verify), { code: 'ERR_UNTRUSTED' })
+    await assert.rejects(readHostRecord(hostKey(record.peer), blob, verify), { code: 'ERR_UNTRUSTED' })
     await assert.rejects(verifySignedRecord(await blobOf(), verify), { code: 'ERR_UNTRUSTED' })
   })
 
   it('are read under the key of the peer that signed them', async () => {
-    assert.deepEqual(await readHostRecord(hostKey(record.peer), await blobOf(), NOW, verify), record)
+    assert.deepEqual(await readHostRecord(hostKey(record.peer), await blobOf(), verify), record)
   })
 
-  it('are rejected for a wrong key, an invalid expiry or a flipped bit', async () => {
+  it('are rejected for a wrong key or a flipped bit', async () => {
     const key = hostKey(record.peer)
     const untrusted = { code: 'ERR_UNTRUSTED' }
-    await assert.rejects(readHostRecord(hostKey('12D3KooWother'), await blobOf(), NOW, verify), untrusted)
-    await assert.rejects(readHostRecord(key, await blobOf(), NOW + 1_000, verify), untrusted)
-    await assert.rejects(
-      readHostRecord(key, await blobOf({ expires: NOW + MAX_HOST_RECORD_LIFETIME + 1 }), NOW, verify),
-      untrusted
-    )
+    await assert.rejects(readHostRecord(hostKey('12D3KooWother'), await blobOf(), verify), untrusted)
     const blob = await blobOf()
     await fc.assert(
       fc.asyncProperty(fc.nat(blob.length - 1), fc.integer({ min: 1, max: 255 }), async (at, bits) => {
         const forged = blob.slice()
         forged[at]! ^= bits
-        await assert.rejects(readHostRecord(key, forged, NOW, verify), (error: unknown) => error instanceof MeshError)
+        await assert.rejects(readHostRecord(key, forged, verify), (error: unknown) => error instanceof MeshError)
       })
     )
   })
@@ -65,10 +59,10 @@ describe('host records', () => {
   it('reject arbitrary bytes as malformed', async () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ maxLength: 300 }), async (bytes) => {
-        await assert.rejects(readHostRecord('/phoenix-host/x', bytes, NOW, verify), { code: 'ERR_MALFORMED' })
+        await assert.rejects(readHostRecord('/phoenix-host/x', bytes, verify), { code: 'ERR_MALFORMED' })
       })
     )
-    await assert.rejects(readHostRecord('/phoenix-host/x', new Uint8Array(50_000), NOW, verify), {
+    await assert.rejects(readHostRecord('/phoenix-host/x', new Uint8Array(50_000), verify), {
       code: 'ERR_MALFORMED'
     })
   })
