@@ -15,7 +15,8 @@ const KINDS = {
   'map-census': FRAME.mapCensus,
   'map-confirm': FRAME.mapConfirm,
   'map-inquiry': FRAME.mapInquiry,
-  'map-holders': FRAME.mapHolders
+  'map-holders': FRAME.mapHolders,
+  'absent-copies': FRAME.absentCopies
 }
 
 const frames = frameCodecOf('gossip', KINDS, { ...FRAMES, ...MAP_FRAMES })

@@ -38,6 +38,8 @@ export const MAX_MAP_NAME_BYTES = 256
 export const ENTRY_PREFIX = 'gossip-map/'
 /** The most holders that the answer to an inquiry names. */
 export const MAX_REFERRALS = 4
+/** Records in one frame of absent copies. */
+export const MAX_ABSENT_COPIES = 32
 /** Key and encoded value limits, chosen so that one write fits a rumour. */
 export const MAX_KEY_BYTES = 1_024
 export const MAX_VALUE_BYTES = 60 * 1_024
@@ -71,5 +73,7 @@ export const FRAME = {
   mapConfirm: 0x17,
   /** Asks which nodes hold a map. */
   mapInquiry: 0x18,
-  mapHolders: 0x19
+  mapHolders: 0x19,
+  /** Records of stored copies whose nodes are away. Counted. */
+  absentCopies: 0x1a
 } as const

@@ -1,11 +1,13 @@
 /** Messages of the gossip protocol. */
 
 import * as f from '../envelope/control/fields.ts'
-import { MAX_ADDRESS_BYTES, MAX_ADDRESSES } from '../overlay/constants.ts'
+import { MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_KEY_BYTES } from '../overlay/constants.ts'
+import { ABSENT, COPY_HOLDER } from '../overlay/stored-copies.ts'
 import { MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
 import {
   BUCKETS,
   LIVES,
+  MAX_ABSENT_COPIES,
   MAX_EVICTED_TOPICS,
   MAX_GAPS,
   MAX_LIVES,
@@ -131,13 +133,14 @@ export const FRAMES = {
   'map-holders': f.struct({
     map: MAP_NAME,
     holds: f.flag,
-    /** The node with the newest stored copy, if the sender knows it to be away. */
-    away: f.orNil(f.name(MAX_PEER_BYTES)),
+    /** The stored copies whose nodes the sender knows to be away. */
+    away: ABSENT,
     others: f.list(
       f.struct({ peer: f.name(MAX_PEER_BYTES), addresses: f.list(f.text(MAX_ADDRESS_BYTES), MAX_ADDRESSES) }),
       MAX_REFERRALS
     )
-  })
+  }),
+  'absent-copies': f.struct({ records: f.list(f.tuple(f.text(MAX_KEY_BYTES), COPY_HOLDER), MAX_ABSENT_COPIES) })
 }
 
 type Frame = f.Tagged<'kind', typeof FRAMES>
@@ -182,4 +185,4 @@ export interface MapCensus {
 
 export type RumourMessage = Compare | Digest | Relayed
 export type MapMessage = MapCompare | MapDigest | MapChanges | MapCensus | MapConfirm
-export type GossipMessage = RumourMessage | MapMessage | HolderMessage
+export type GossipMessage = RumourMessage | MapMessage | HolderMessage | Extract<Frame, { kind: 'absent-copies' }>

@@ -13,6 +13,7 @@ import type { Broadcast, Timer, Verdict } from '../base/ports.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
+import { AbsenceRelay } from './absence-relay.ts'
 import { type GossipEffect, type GossipInput, GossipMachine } from './core/machine.ts'
 import type { ReceivedRumour, RumourListener } from './listeners.ts'
 import { Listeners } from './listeners.ts'
@@ -59,6 +60,7 @@ export class GossipDriver implements LinkHandler {
   readonly #arrivals: RumourValidator
   readonly #listeners: Listeners
   readonly #coalescer: Coalescer
+  readonly #absences: AbsenceRelay
   /** When a stopping node last sent its digest to each peer, in monotonic ms. */
   readonly #handedAt = new Map<string, number>()
   /** Set once the node drains: the peers that it has not seen leave. It gives up on them early, but they may return. */
@@ -71,6 +73,7 @@ export class GossipDriver implements LinkHandler {
     const { host, links, clock, rng, options } = components
     this.#c = components
     this.#sender = new GossipSender(components)
+    this.#absences = new AbsenceRelay(components)
     this.#coalescer = new Coalescer(clock)
     this.#machine = new GossipMachine(options, () => rng.random(), { topicsOf, wallTime: () => clock.now() })
     this.#listeners = new Listeners({ ...components, coalescer: this.#coalescer })
@@ -204,7 +207,7 @@ export class GossipDriver implements LinkHandler {
     )
   }
 
-  /** Flushes pending writes, then closes listeners, watchers and maps. Does not wait for peers. */
+  /** Flushes pending writes, then closes listeners, watchers and maps. Waits for peers only to pass on records of stored copies. */
   async stop(): Promise<void> {
     await this.flushed().catch(() => {})
     this.abandoned = { rumours: this.#abandoned, mapWrites: this.maps.abandoned }
@@ -214,12 +217,17 @@ export class GossipDriver implements LinkHandler {
     this.#listeners.stop()
     this.#coalescer.stop()
     if (this.#joined) this.#broadcast.leave(GOSSIP)
+    await this.#absences.stop()
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     const message = decodeGossip(kind, body)
     if (COUNTED.has(kind)) link.consumed(body.length)
     if (this.#stopped) return
+    if (message.kind === 'absent-copies') {
+      this.#absences.receive(message.records)
+      return
+    }
     if (message.kind === 'map-inquiry' || message.kind === 'map-holders') {
       this.maps.inquiries.receive(link, message)
       return

@@ -2,14 +2,14 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { encodeGossip } from '../../protocols/gossip/codec.ts'
-import { GOSSIP, MAX_REFERRALS } from '../../protocols/gossip/constants.ts'
+import { ENTRY_PREFIX, GOSSIP, MAX_REFERRALS } from '../../protocols/gossip/constants.ts'
 import type { HolderMessage, MapHolderList } from '../../protocols/gossip/messages.ts'
 import { afterTimeLeft } from '../base/deadline.ts'
 import type { Link } from '../links/types.ts'
 import type { MapHolders } from './map-holders.ts'
 import type { GossipComponents } from './types.ts'
 
-interface Components extends Pick<GossipComponents, 'links' | 'clock' | 'membership' | 'admits'> {
+interface Components extends Pick<GossipComponents, 'links' | 'clock' | 'membership' | 'copies' | 'admits'> {
   holders: MapHolders
   /** Whether this node has a replica, in memory or on disk. */
   holds(map: string): boolean
@@ -52,13 +52,13 @@ export class HolderInquiries {
   }
 
   #answer(link: Link, map: string): void {
-    const { membership, holders, admits } = this.#c
+    const { membership, copies, holders, admits } = this.#c
     const isAdmitted = admits(link.peer, map)
     const others = (isAdmitted ? holders.of(map) : [])
       .flatMap(({ peer }) => (peer === link.peer ? [] : (membership.member(peer)?.record ?? [])))
       .slice(0, MAX_REFERRALS)
       .map(({ peer, addresses }) => ({ peer, addresses }))
-    const away = isAdmitted ? holders.absent(map)?.peer : undefined
+    const away = isAdmitted ? copies.holdersOf(ENTRY_PREFIX + map).filter((one) => !holders.isLive(one)) : []
     send(link, { kind: 'map-holders', map, holds: isAdmitted && this.#c.holds(map), away, others })
   }
 }

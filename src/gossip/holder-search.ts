@@ -2,6 +2,7 @@
 
 import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import { fingerprint } from '../base/core/fingerprint.ts'
 import { pick } from '../base/core/pick.ts'
 import { handled, sleep, withDeadline } from '../base/deadline.ts'
@@ -10,17 +11,17 @@ import type { MapHolders } from './map-holders.ts'
 import type { GossipComponents } from './types.ts'
 
 export interface HolderSearchComponents
-  extends Pick<GossipComponents, 'membership' | 'pins' | 'directory' | 'host' | 'clock' | 'rng' | 'admits'> {
+  extends Pick<GossipComponents, 'membership' | 'copies' | 'pins' | 'directory' | 'host' | 'clock' | 'rng' | 'admits'> {
   holders: MapHolders
   inquiries: HolderInquiries
+  /** Whether the replica lacks a change that an absent node stores. That node may return outside the view. */
+  awaitsCopy(): boolean
 }
 
 /** What one search has seen so far. */
 interface Search {
   readonly tried: Set<string>
   readonly found: Set<string>
-  /** The nodes that store a copy and are away. */
-  readonly away: string[]
   hasUnreachable: boolean
 }
 
@@ -113,7 +114,7 @@ export class HolderSearch {
   async #run(): Promise<void> {
     const { clock } = this.#c
     const running = (this.#running = new AbortController())
-    const search: Search = { tried: new Set([this.#c.host.peer]), found: new Set(), away: [], hasUnreachable: false }
+    const search: Search = { tried: new Set([this.#c.host.peer]), found: new Set(), hasUnreachable: false }
     const failure = await this.#search(search, running.signal).catch((error: unknown) => error)
     if (running.signal.aborted) return
     running.abort()
@@ -124,7 +125,7 @@ export class HolderSearch {
     this.failure = failure
     this.#isComplete ||= !isEmpty || (failure === undefined && !isInDoubt)
     this.#dueAt = now + this.#pause
-    this.#pause = Math.min(4 * this.#pause, this.#isComplete ? MAX_PAUSE_MS : DOUBT_MS)
+    this.#pause = Math.min(4 * this.#pause, this.#isComplete && !this.#c.awaitsCopy() ? MAX_PAUSE_MS : DOUBT_MS)
   }
 
   async #search(search: Search, signal: AbortSignal): Promise<void> {
@@ -152,13 +153,13 @@ export class HolderSearch {
       if (this.#hasEnough(search)) return
     }
     await Promise.all(visits)
-    if (search.found.values().every((peer) => this.#stateOf(peer) === 'opening'))
-      await this.#checkStored(search.away, signal)
+    if (search.found.values().every((peer) => this.#stateOf(peer) === 'opening')) await this.#checkStored(signal)
   }
 
-  /** Members remember a stored copy for days, but only if they had its node in their view. The directory knows the others. */
-  async #checkStored(peers: string[], signal: AbortSignal): Promise<void> {
+  /** The record of an absent copy arrives only once a member has noticed the failure. Until then, the directory has its node. */
+  async #checkStored(signal: AbortSignal): Promise<void> {
     const { directory } = this.#c
+    const peers: string[] = []
     const key = directoryKeyOf(this.#map, 'stored-map')
     directory.forget(key)
     await Array.fromAsync(directory.find(key, { signal, unreachable: (peer) => peers.push(peer) }))
@@ -169,13 +170,13 @@ export class HolderSearch {
 
   /** Asks the peer, pins it if it holds the map, and visits the holders that it names. Rejects if a connected peer is silent. */
   async #visit(peer: string, search: Search, signal: AbortSignal): Promise<void> {
-    const { host, inquiries, admits } = this.#c
+    const { host, inquiries, copies, admits } = this.#c
     if (signal.aborted || search.tried.has(peer) || this.#hasEnough(search)) return
     search.tried.add(peer)
     try {
       await host.dial(peer, { signal, detour: true })
       const { holds, away, others } = await inquiries.ask(peer, this.#map)
-      if (away !== undefined && away !== host.peer) search.away.push(away)
+      for (const holder of away) copies.adopt(ENTRY_PREFIX + this.#map, holder)
       // A later search looks for other holders than those that the replica already knows.
       const isNews = !this.#isComplete || !this.#pinned.has(peer)
       if (holds && isNews && admits(peer, this.#map) && !signal.aborted) {

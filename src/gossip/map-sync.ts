@@ -127,6 +127,10 @@ export class MapSync {
     return this.#ahead().find((holder) => !this.#c.holders.isLive(holder))
   }
 
+  get awaitsCopy(): boolean {
+    return !this.#isMerged && this.#absentAhead() !== undefined
+  }
+
   /** A new promise replaces one that has rejected. The replica keeps trying whether or not a caller waits. */
   get ready(): Promise<void> {
     if (this.#isMerged && !this.#isEnding && this.#isOutdated()) this.#resetSources()

@@ -169,7 +169,8 @@ export class Maps {
         ...this.#c,
         admits: this.#admits,
         holders: this.#holders,
-        inquiries: this.inquiries
+        inquiries: this.inquiries,
+        awaitsCopy: () => sync.awaitsCopy
       }),
       isDraining: () => this.#isDraining,
       broadcasted: () => this.#flushing,

@@ -10,7 +10,7 @@ import type { Link } from '../links/types.ts'
 import type { GossipComponents } from './types.ts'
 
 /** Frame kinds that use flow-control credit and stay in order. */
-export const COUNTED = new Set<number>([FRAME.packet, FRAME.mapChanges, FRAME.mapCensus])
+export const COUNTED = new Set<number>([FRAME.packet, FRAME.mapChanges, FRAME.mapCensus, FRAME.absentCopies])
 
 export interface OutgoingGossip {
   readonly to: string

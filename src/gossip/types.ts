@@ -6,16 +6,16 @@ import type { Directory } from '../directory/types.ts'
 import type { Links, WindowSizing } from '../links/types.ts'
 import type { SharedPins } from '../membership/shared-pins.ts'
 import type { StoredCopies } from '../membership/stored-copies.ts'
-import type { Membership } from '../membership/types.ts'
+import type { Membership, Pinning } from '../membership/types.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
 import type { Store } from '../storage/types.ts'
 import type { GossipOptions } from './core/options.ts'
 
 export interface GossipComponents {
-  host: Pick<Host, 'peer' | 'sign' | 'verify' | 'isConnected' | 'dial' | 'learn'>
+  host: Pick<Host, 'peer' | 'sign' | 'verify' | 'connected' | 'isConnected' | 'dial' | 'learn'>
   links: Links & Pick<WindowSizing, 'roundTripTo'>
   broadcast: Broadcast
-  membership: Membership
+  membership: Membership & Pick<Pinning, 'connectedFor'>
   pins: SharedPins
   directory: Pick<Directory, 'provide' | 'provided' | 'withdraw' | 'find' | 'forget'>
   copies: StoredCopies

@@ -6,11 +6,9 @@ import { AWAY, type AwayEntry } from '../../protocols/overlay/absent-hosts.ts'
 import { COPY_HOLDER } from '../../protocols/overlay/stored-copies.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Store } from '../storage/types.ts'
-import type { StoredCopies } from './stored-copies.ts'
+import { RENEWAL_MS, type StoredCopies } from './stored-copies.ts'
 
 const KEY = 'membership/holders'
-/** The record of a live holder expires as if it had left at the time of the write, so it is renewed. */
-const RENEWAL_MS = 3_600_000
 
 export type AwayRecord = readonly [peer: string, report: AwayEntry]
 

@@ -21,6 +21,8 @@ import type { Membership } from './types.ts'
 
 /** Enough for all items of two nodes. Beyond it, the oldest item's records go. */
 const MAX_ABSENT = 8_000
+/** The record of a live holder expires as if it had left when the record was made, so it is renewed. */
+export const RENEWAL_MS = 3_600_000
 
 export type HolderRecord = readonly [item: string, holder: CopyHolder]
 
@@ -38,6 +40,7 @@ export class StoredCopies {
   readonly #membership: Membership
   readonly #clock: Pick<Clock, 'now'>
   readonly #own = new Map<string, StoredEntry>()
+  readonly #ownRecords = new WeakMap<StoredEntry, CopyHolder>()
   /** The lists are not empty, and have the newest copy first. A map has several records if its copies may have diverged. */
   readonly #absent = new Map<string, readonly CopyHolder[]>()
   readonly #announced = new Map<string, readonly CopyHolder[]>()
@@ -110,6 +113,27 @@ export class StoredCopies {
       if (isNeeded) records.set(item, withHolder(records.get(item) ?? [], holder))
     }
     return [...records].flatMap(([item, holders]) => holders.map((holder) => [item, holder] as const))
+  }
+
+  /**
+   * The records of absent nodes, and of this node's own summarised copies, because no view may hold this node when it fails.
+   * An unchanged record keeps its holder object.
+   */
+  *relayed(): Generator<HolderRecord> {
+    for (const item of this.#absent.keys()) for (const holder of this.#unexpired(item)) yield [item, holder]
+    const { peer, name } = this.#membership.self
+    const asOf = Math.floor(this.#clock.now())
+    for (const [item, entry] of this.#own) {
+      if (entry.summary === undefined) continue
+      if (asOf - (this.#ownRecords.get(entry)?.asOf ?? -RENEWAL_MS) >= RENEWAL_MS)
+        this.#ownRecords.set(entry, { peer, name, until: asOf + MAX_ABSENCE_MS, asOf, summary: entry.summary })
+      yield [item, this.#ownRecords.get(entry)!]
+    }
+  }
+
+  /** Adopts a record that a peer has passed on. It evicts none, because the peers would keep sending evicted ones back. */
+  adopt(item: string, holder: CopyHolder): void {
+    if (this.#absent.size < MAX_ABSENT || this.#absent.has(item)) this.#remember(item, holder)
   }
 
   #unexpired(item: string): readonly CopyHolder[] {

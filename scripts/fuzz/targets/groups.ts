@@ -112,6 +112,8 @@ function packet(text: string): Uint8Array {
   return sealPacket(packetToSign(header, batch.finish()), bytes(1, 2, 3, 4))
 }
 
+const absent = { peer: 'b', name: 'edge', until: 2, asOf: 1, summary: { floor: 0, size: 1, heads: [[7, 1]] } } as const
+
 const rumours: readonly GossipMessage[] = [
   { kind: 'compare', sum: 12 },
   {
@@ -253,7 +255,14 @@ export const groups: readonly Target[] = [
     values: [
       ...rumours,
       { kind: 'map-inquiry', map: 'flags' },
-      { kind: 'map-holders', map: 'flags', holds: true, away: 'b', others: [{ peer: 'a', addresses: ['/memory/a'] }] }
+      {
+        kind: 'map-holders',
+        map: 'flags',
+        holds: true,
+        away: [absent],
+        others: [{ peer: 'a', addresses: ['/memory/a'] }]
+      },
+      { kind: 'absent-copies', records: [['gossip-map/flags', absent]] }
     ] satisfies GossipMessage[]
   }),
   target({
