@@ -1,10 +1,10 @@
 /** Remembers which members recently left the view. */
 
-import { BoundedMap } from '../base/core/collections/bounded-map.ts'
+import { BoundedMap, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Membership } from './types.ts'
 
-const MAX_DEPARTURES = 8_192
+const MAX_DEPARTURES = MAX_TRACKED_PEERS
 
 /** Holds the latest departures. A member that returns is forgotten. */
 export class Departures {

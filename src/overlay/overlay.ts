@@ -2,7 +2,7 @@
 
 import { OVERLAY_KEY } from '../../protocols/hyparview/constants.ts'
 import type { Choice } from '../base/core/choice.ts'
-import { BoundedSet } from '../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
 import type { Timer } from '../base/ports.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
 import { OverlayBroadcast } from './broadcast.ts'
@@ -24,7 +24,7 @@ const SETTLE_MS = 10_000
 /** The time in which the connected peers usually make the same change. */
 const FOLLOW_MS = 2_000
 /** Dead peers remembered, so that a healed partition can be told from a new member. */
-const MAX_GONE = 1_024
+const MAX_GONE = MAX_TRACKED_PEERS
 /** About one active view. */
 const MAX_FORMER_NEIGHBOURS = 8
 

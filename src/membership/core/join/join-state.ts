@@ -8,7 +8,7 @@ import {
   type Founding,
   type Standing
 } from '../../../../protocols/overlay/messages.ts'
-import { BoundedSet } from '../../../base/core/collections/bounded-map.ts'
+import { BoundedSet, MAX_TRACKED_PEERS } from '../../../base/core/collections/bounded-map.ts'
 import { announce } from '../announce.ts'
 import { askFor } from '../dissemination.ts'
 import type { JoinPlan } from '../effects.ts'
@@ -23,7 +23,7 @@ import { WakeUp } from './wake-up.ts'
 export const GRACE_MS = 4_000
 /** How long a leave notice or a refusal counts as proof that a bootstrap peer is not running. It spans two redials. */
 const VACANCY_MS = 5_000
-const MAX_FORMER_PEERS = 1_024
+const MAX_FORMER_PEERS = MAX_TRACKED_PEERS
 
 /**
  * A node joins in one of three ways:
