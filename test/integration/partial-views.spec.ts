@@ -96,7 +96,7 @@ describe('twenty nodes with views of five members [slow]', () => {
     await until('its new home', async () => (await ask(asker!, 'nomad')) === next.peerId)
   })
 
-  it('accept only unexpired records signed by their host', async () => {
+  it('accept only records signed by their host', async () => {
     const home = mesh.at(-1)!
     await register(home, 'honest')
     const forger = await stranger(hosts[0]!.addresses[0]!)
