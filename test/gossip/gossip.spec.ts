@@ -55,7 +55,7 @@ describe('the gossip of a node', () => {
         broadcast,
         membership,
         pins: new SharedPins(membership),
-        directory: createDirectory({ ...place.network, clock: place.clock, membership }),
+        directory: createDirectory({ ...place.network, links, clock: place.clock, membership }),
         copies: new StoredCopies(membership, place.clock),
         clock: place.clock,
         rng: place.rng,
