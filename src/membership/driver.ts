@@ -321,13 +321,14 @@ export class MembershipDriver implements Membership, Pinning, Distances {
    */
   async stop({ leave }: { leave: boolean }): Promise<void> {
     if (!this.#running) return
+    // The addresses may change at any time, and a new record would take back the leave notice.
+    this.#signer.stop()
     if (leave) await this.#leave()
     this.#running = false
     this.#generation++
     this.#stoppedAt = this.#init.clock.monotonic()
     this.#ticker?.timer.cancel()
     this.#ticker = undefined
-    this.#signer.stop()
     this.#rejoining?.abort()
     for (const peer of this.#machine.contacts()) this.#handle({ kind: 'disconnected', peer })
     const stopped = new MeshError('ERR_STOPPED', 'The node was stopped.')

@@ -13,9 +13,9 @@ import { FakeNetwork } from './fake.ts'
 
 const bootstrap = ['/memory/a/p2p/a']
 
-async function mesh(names: string[], seed = 1) {
+async function mesh(names: string[], seed = 1, options = {}) {
   const network = new FakeNetwork(seed)
-  const nodes = names.map((name) => network.node(name, { bootstrap }))
+  const nodes = names.map((name) => network.node(name, { bootstrap, ...options }))
   await Promise.all(nodes.map(({ membership }) => membership.start()))
   await network.clock.advance(5_000)
   return { network, nodes, clock: network.clock }
@@ -126,6 +126,34 @@ describe('membership driver', () => {
     assert.ok(nodes[0]!.membership.member('b')?.entries.has('agent/x/1'))
     assert.deepEqual(peers(b.membership), ['a', 'c'])
   })
+
+  for (const when of ['before', 'after']) {
+    it(`stays left if it begins to sign new addresses just ${when} its leave notice`, async () => {
+      const { nodes, clock } = await mesh(['a', 'b', 'c'], 1, { leaveTimeout: 2_000 })
+      const { host, membership } = nodes[1]!
+      const seen: string[] = []
+      nodes[0]!.membership.subscribe((event) => {
+        if (event.member.record.peer === 'b') seen.push(event.kind === 'member-down' ? event.reason : event.kind)
+      })
+      const signed = Promise.withResolvers<void>()
+      const sign = host.sign.bind(host)
+      host.sign = async (bytes) => {
+        await signed.promise
+        return sign(bytes)
+      }
+      host.addresses = () => ['/memory/relay/p2p/b']
+      if (when === 'before') await clock.advance(2_000)
+      // The silent peer makes the leave last for its whole timeout.
+      nodes[2]!.host.mute = true
+      const stopped = membership.stop({ leave: true })
+      signed.resolve()
+      await clock.advance(2_000)
+      await stopped
+      await host.stop()
+      await clock.advance(15_000)
+      assert.deepEqual(seen, ['left'])
+    })
+  }
 
   it('times out an unacknowledged leave and rejects pending waits', async () => {
     const { network, nodes, clock } = await mesh(['a', 'b'])
