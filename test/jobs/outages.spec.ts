@@ -81,8 +81,12 @@ describe('a backlog of jobs', () => {
     })
   }
 
-  for (const kind of ['messages', 'publications']) {
-    it(`keeps all but the first of the ${kind} that arrive one by one`, async () => {
+  for (const [kind, gap] of [
+    ['messages', 500],
+    ['messages', 900],
+    ['publications', 500]
+  ] as const) {
+    it(`keeps all but the first of the ${kind} that arrive one by one, every ${gap} ms`, async () => {
       await using mesh = await createMesh({ nodes: 2, disks: true })
       const [front, worker] = [await mesh.nodes[0]!.agent('front'), await mesh.nodes[1]!.agent('worker')]
       const done = new Set()
@@ -107,7 +111,7 @@ describe('a backlog of jobs', () => {
         isDown = n >= 4
         if (kind === 'messages') await front.send('worker', n, { type: 'work', durable: true })
         else await front.publish('work', n, { delivery: 'at-least-once' })
-        await mesh.advance(500)
+        await mesh.advance(gap)
       }
       isDown = false
       await mesh.advance(10_000)

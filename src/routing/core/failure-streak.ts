@@ -180,8 +180,10 @@ export class FailureStreak<Worker> {
     if (isEarly && now < this.#promisingAt) return undefined
     this.#promisingAt = now + PROBE_INTERVAL_MS
     const failingFor = now - this.failingSince!
+    // The first probes follow each other quickly, and would use up the retries of an item that waits alone.
     const keepsLastRetries =
-      this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one))
+      failingFor < EVIDENCE_MS ||
+      (this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one)))
     const prefersNewest = this.#probes % 2 === 1
     let best: { item: T; origin: string; rank: number; lastProbe: number } | undefined
     let followers = 0

@@ -174,11 +174,18 @@ describe('OutlierDetector as the judge of a pool', () => {
     assert.equal(detector.isFailing(30_000), false)
   })
 
+  it('keeps last retries out of the probes of the first 3 s', () => {
+    const { fail, probe } = poolOf('a')
+    fail('a', '12345')
+    const last = [job('x', 3, { isLast: true, patience: 5_000 })]
+    assert.deepEqual([probe(2_999, last), probe(3_000, last)], [undefined, 'x'])
+  })
+
   it('keeps last retries for 150 s while no worker has finished a job, unless a new one joins', () => {
     const last = [job('x', 3, { isLast: true, patience: 300_000 })]
     for (const [now, workers] of [
       [150_000, 'a'],
-      [1, 'ab']
+      [3_001, 'ab']
     ] as const) {
       const { fail, probe } = poolOf('a', '')
       fail('a', '123')
