@@ -25,7 +25,7 @@ const RECORD = f.struct({
   addresses: f.list(f.text(MAX_ADDRESS_BYTES), MAX_ADDRESSES),
   /** The start time in wall-clock ms, or the previous incarnation plus one if that is higher. */
   incarnation: f.count,
-  /** When a store may drop the record, in the owner's wall-clock ms. Within an incarnation, the later expiry wins. */
+  /** In the owner's wall-clock ms. It orders the records of an incarnation, and is never compared with a clock. */
   expires: f.count
 })
 

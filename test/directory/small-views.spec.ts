@@ -42,6 +42,20 @@ describe('a view that cannot hold the mesh', () => {
     return mesh.stop()
   })
 
+  it('makes whole views crowded if most nodes are too small to pass every change on [slow]', async () => {
+    const whole = { overlay: SMALL.overlay }
+    mesh = await createMesh({ nodes: [...Array(4).fill(whole), ...Array(16).fill(SMALL)], ready: false })
+    await mesh.advance(90_000)
+    const agents = await Promise.all(
+      mesh.nodes.map((node, n) => node.agent(`agent-${n}`, { handle: { which: () => n } }))
+    )
+    await mesh.advance(5_000)
+    for (const caller of agents.slice(0, 4)) {
+      await assert.rejects(caller.send('agent-19', null, { to: 'all' }), { code: 'ERR_LIMIT' })
+      for (const n of agents.keys()) assert.equal((await caller.request(`agent-${n}`, null, { type: 'which' })).data, n)
+    }
+  })
+
   it('finds the holders of a map and a set, which then confirm each other', async () => {
     ;[mesh, i, j] = await strangers()
     const [holder, opener] = [mesh.nodes[i]!.gossip, mesh.nodes[j]!.gossip]

@@ -1,5 +1,6 @@
 /** Merges received deltas into the membership view. */
 
+import { NEED_KEY } from '../../../protocols/directory/constants.ts'
 import { MAX_REFUTATION } from '../../../protocols/overlay/constants.ts'
 import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
 import { confirmMember, unconfirm } from './catch-up.ts'
@@ -113,6 +114,7 @@ function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry
   const put = log.put(entry, view.now)
   if (put === undefined) return
   if (entry.value === undefined) view.expiring.add(member)
+  if (entry.key === NEED_KEY) view.needy[entry.value === undefined ? 'delete' : 'add'](member)
   // Emit deletions of unknown keys too: a listener may have kept the entry while the member was considered dead.
   view.emit({ kind: 'entry', member, entry, before: put.before })
 }

@@ -9,8 +9,11 @@ import type { Contact } from './view/contact.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
-/** A view is `easing` while it is still crowded although the cause ended at least a retention period ago. */
+/** A crowded view is `easing` unless it, or the views of all its contacts, have been full within the retention period. */
 type Crowding = 'none' | 'crowded' | 'easing'
+
+/** Nodes have about five neighbours, so fewer small views than this cannot cut the others off from each other. */
+const MIN_SMALL_VIEWS = 4
 
 /**
  * Call it after every delta and at every tick. A node that is connected to all its members hears of any
@@ -26,7 +29,7 @@ export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
   if (isOverLimit(view) || isSecondHand) {
     view.fullAt = steady
     setCrowding(view, 'crowded')
-  } else if (view.partial && steady - view.fullAt >= options.retention)
+  } else if (view.partial ? steady - view.fullAt >= options.retention : hasManySmallViews(view))
     setCrowding(view, live === sources.length ? 'none' : 'easing')
   if (view.isFull === (room === 0)) return
   view.isFull = room === 0
@@ -36,7 +39,7 @@ export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
 
 /** The contact's view has the same hash. If it is crowded too, both may lack the same members. */
 export function onAgreement(view: MembershipView, { peer, isFull }: Contact): void {
-  if (!view.partial || isFull || isOverLimit(view)) return
+  if (!view.partial || isFull || isOverLimit(view) || hasManySmallViews(view)) return
   const member = view.known.get(peer)
   const isWhole = member !== undefined && crowdingOf(member) === 'none'
   if (isWhole || (crowdingOf(view.own) === 'easing' && hasShrunk(view))) setCrowding(view, 'none')
@@ -50,6 +53,20 @@ function hasShrunk({ known, live }: MembershipView): boolean {
   const members = [...known.values()]
   if (members.some((member) => crowdingOf(member) === 'none' && member.entries.has(OVERLAY_KEY))) return false
   return 2 * members.filter((member) => crowdingOf(member) === 'easing').length > live
+}
+
+/**
+ * A small view passes on only its own members. If a quarter of a sparse overlay has such views, changes can miss a whole
+ * one, unless it has a contact that is connected to every member.
+ */
+function hasManySmallViews({ sparse, live, needy, contacts, known }: MembershipView): boolean {
+  const least = Math.max(MIN_SMALL_VIEWS, live / 4)
+  if (!sparse || needy.size < least || contacts.keys().some((peer) => isInFullMesh(known.get(peer)))) return false
+  return [...needy].filter((member) => crowdingOf(member) === 'crowded').length >= least
+}
+
+function isInFullMesh(member: MemberEntry | undefined): boolean {
+  return crowdingOf(member) === 'none' && propertyOf(member?.entries.get(OVERLAY_KEY)?.value, 'type') === 'full-mesh'
 }
 
 function isOverLimit({ room, truncated }: MembershipView): boolean {
