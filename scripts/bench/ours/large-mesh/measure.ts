@@ -1,7 +1,7 @@
 /** Takes a mesh of real nodes through joining, traffic, idling and a crash, and measures each phase. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { poll } from '../../harness/poll.ts'
-import type { Forked } from '../../harness/process.ts'
+import { Forked } from '../../harness/process.ts'
 import { acquireProcess } from '../../harness/process-pool.ts'
 import { figure } from '../../harness/table.ts'
 import type { Job, Measurement } from '../../harness/types.ts'
@@ -13,6 +13,16 @@ const HOST = new URL('./host.ts', import.meta.url)
 const NODES_PER_PROCESS = 25
 /** Each process compiles the code again and takes over 200 MiB before its first node, so the largest meshes have more nodes in each. */
 const MAX_PROCESSES = 10
+/**
+ * With more than `NODES_PER_PROCESS`, a full collection of a process's heap takes seconds of CPU time. That would stop a
+ * tenth of the mesh for longer than the failure timeout, so such processes start with room for their garbage.
+ */
+const LARGE_HEAP = [
+  '--initial-old-space-size=1600',
+  '--min-semi-space-size=64',
+  '--external-memory-accounted-in-global-limit',
+  '--no-memory-reducer'
+]
 const TIMEOUT_MS = 600_000
 const POLL_INTERVAL_MS = 250
 /** The processes that make their calls or collect their garbage at the same time. */
@@ -51,7 +61,10 @@ class Mesh {
     const processes = Math.max(2, Math.min(MAX_PROCESSES, Math.ceil(size / NODES_PER_PROCESS)))
     const names = Array.from({ length: size }, (_, i) => nameOf(i))
     this.#names = Array.from({ length: processes }, (_, host) => names.filter((_, i) => i % processes === host))
-    this.#hosts = this.#names.map(() => acquireProcess<HostCalls>(HOST, job, timeout))
+    const isLarge = size > processes * NODES_PER_PROCESS
+    this.#hosts = this.#names.map(() =>
+      isLarge ? new Forked<HostCalls>(HOST, timeout, { execArgv: LARGE_HEAP }) : acquireProcess(HOST, job, timeout)
+    )
   }
 
   get processes(): number {
