@@ -13,9 +13,8 @@ import type { DirectoryInit, FindOptions, Location } from './types.ts'
 /** Providers that one lookup dials at a time. After a deployment, most of them have stopped. */
 const MAX_CONCURRENT_DIALS = 16
 const CACHE_ENTRIES = 4_096
-/** How long found hosts are cached, and how long an empty result is. The latter limits lookups for a wrong name. */
-const POSITIVE_TTL_MS = 30_000
-const NEGATIVE_TTL_MS = 2_000
+/** How long found hosts are cached. An empty result is not, because it would hide an agent that starts just after it. */
+const CACHE_MS = 30_000
 
 /** A provider record outlives its host by up to an hour, so a provider counts only once it is connected. */
 export class ProviderLookup {
@@ -55,7 +54,7 @@ export class ProviderLookup {
       ending.abort()
     }
     await search
-    this.#names.set(name, found, clock.monotonic() + (found.length > 0 ? POSITIVE_TTL_MS : NEGATIVE_TTL_MS))
+    if (found.length > 0) this.#names.set(name, found, clock.monotonic() + CACHE_MS)
   }
 
   forget(name: string): void {

@@ -209,16 +209,14 @@ describe('the directory', () => {
       assert.deepEqual(await find('worker'), [])
     })
 
-    it('caches found hosts for 30 s and empty results for 2 s', async () => {
+    it('caches found hosts for 30 s, and no empty result', async () => {
       for (let i = 0; i < 5; i++) await find('worker')
       assert.equal(table.count('find'), 1)
       await clock.advance(30_000)
       await find('worker')
       assert.equal(table.count('find'), 2)
-      for (let i = 0; i < 5; i++) await find('nobody')
-      assert.equal(table.count('find /phoenix-agent/nobody'), 1)
+      assert.deepEqual(await find('nobody'), [])
       table.providers.set('/phoenix-agent/nobody', peers.slice(0, 1))
-      await clock.advance(2_000)
       assert.deepEqual(await find('nobody'), peers.slice(0, 1))
     })
 
