@@ -1,5 +1,6 @@
 /** Runs a node's overlay: decides which connections it keeps and which protocol carries its broadcasts. */
 
+import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import { OVERLAY_KEY } from '../../protocols/hyparview/constants.ts'
 import type { Choice } from '../base/core/choice.ts'
 import { BoundedSet, MAX_TRACKED_PEERS } from '../base/core/collections/bounded-map.ts'
@@ -183,8 +184,10 @@ export class OverlayDriver {
     for (const [overlay, peers] of census.peers) {
       if (overlay === this.type || peers.size === 0) continue
       this.#mixedAt = now
-      if (now - this.#changedAt < SETTLE_MS) continue
+      // A crowded node cannot use a full mesh, so its difference is no mistake in the options.
+      if (now - this.#changedAt < SETTLE_MS || membership.crowded) continue
       for (const peer of peers) {
+        if (membership.member(peer)?.entries.has(NEED_KEY)) continue
         if (this.#mixed.has(`${peer} ${overlay}`) || this.#mixed.size > MAX_GONE) continue
         this.#mixed.add(`${peer} ${overlay}`)
         emit({ kind: 'overlay-mixed', peer, overlay, own: this.type })

@@ -10,7 +10,7 @@ export type OverlayEvent =
   | { kind: 'overlay-changed'; overlay: OverlayType; before: OverlayType }
   /**
    * A peer uses a different overlay, so broadcasts are sent over both gossipsub and Plumtree. Emitted once per peer and
-   * overlay.
+   * overlay, unless either view is crowded.
    */
   | { kind: 'overlay-mixed'; peer: string; overlay: OverlayType; own: OverlayType }
 

@@ -79,4 +79,12 @@ describe('an overlay', () => {
     const mixed = events[0]!.filter(({ kind }) => kind === 'overlay-mixed')
     assert.equal(mixed.length, 3, 'one for each that has a full mesh')
   })
+
+  it('does not report the overlay of a crowded node', async () => {
+    await using mesh = await createMesh({ nodes: [{}, {}, {}, { limits: { members: 1 } }], ready: false })
+    const events = mesh.nodes.map(record)
+    await mesh.advance(30_000)
+    assert.deepEqual([mesh.nodes[0]!.overlay.type, mesh.nodes[3]!.overlay.type], ['full-mesh', 'hyparview'])
+    assert.ok(!events.flat().some(({ kind }) => kind === 'overlay-mixed'))
+  })
 })
