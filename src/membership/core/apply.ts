@@ -114,7 +114,10 @@ function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry
   const put = log.put(entry, view.now)
   if (put === undefined) return
   if (entry.value === undefined) view.expiring.add(member)
-  if (entry.key === NEED_KEY) view.needy[entry.value === undefined ? 'delete' : 'add'](member)
+  if (entry.key === NEED_KEY) {
+    if (entry.value === undefined) view.crowdedMembers.delete(member)
+    else view.crowdedMembers.add(member)
+  }
   // Emit deletions of unknown keys too: a listener may have kept the entry while the member was considered dead.
   view.emit({ kind: 'entry', member, entry, before: put.before })
 }

@@ -59,10 +59,11 @@ function hasShrunk({ known, live }: MembershipView): boolean {
  * A small view passes on only its own members. If a quarter of a sparse overlay has such views, changes can miss a whole
  * one, unless it has a contact that is connected to every member.
  */
-function hasManySmallViews({ sparse, live, needy, contacts, known }: MembershipView): boolean {
+function hasManySmallViews({ sparse, live, crowdedMembers, contacts, known }: MembershipView): boolean {
   const least = Math.max(MIN_SMALL_VIEWS, live / 4)
-  if (!sparse || needy.size < least || contacts.keys().some((peer) => isInFullMesh(known.get(peer)))) return false
-  return [...needy].filter((member) => crowdingOf(member) === 'crowded').length >= least
+  if (!sparse || crowdedMembers.size < least || contacts.keys().some((peer) => isInFullMesh(known.get(peer))))
+    return false
+  return [...crowdedMembers].filter((member) => crowdingOf(member) === 'crowded').length >= least
 }
 
 function isInFullMesh(member: MemberEntry | undefined): boolean {

@@ -76,7 +76,7 @@ export class MembershipView {
   /** The live members of which an entry has not fitted. */
   readonly truncated = new Set<MemberEntry>()
   /** Includes every live member whose view is crowded. */
-  readonly needy = new Set<MemberEntry>()
+  readonly crowdedMembers = new Set<MemberEntry>()
   /** An overlay manages the connections, so members are dialled only for occasional probes. */
   sparse = false
   /** Live members in `known`. */
@@ -221,7 +221,7 @@ export class MembershipView {
     this.doubted.delete(member)
     this.unconfirmed.delete(member)
     this.truncated.delete(member)
-    this.needy.delete(member)
+    this.crowdedMembers.delete(member)
     // Its version returns to 0, so a pending range of versions would be malformed.
     const pending = this.updates.get(member.peer)
     if (pending !== undefined) pending.after = undefined
