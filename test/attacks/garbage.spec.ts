@@ -93,9 +93,9 @@ describe('attack: a peer that sends garbage [slow]', () => {
   it('discovers the mesh protocols and their lanes', () => {
     const names = new Set(ours.map((id) => id.split('/')[2]))
     assert.deepEqual([...names].sort(), [
-      ...['causality', 'consensus', 'discovery', 'gossip', 'hyparview', 'keys', 'monitoring', 'overlay', 'plumtree'],
-      ...['point-to-point', 'publish-subscribe', 'raft', 'rate-limits', 'replicated-jobs', 'replicated-topics'],
-      ...['request-response', 'sealed', 'subscriber-listings', 'voters']
+      ...['causality', 'consensus', 'directory-backlogs', 'discovery', 'gossip', 'hyparview', 'keys', 'monitoring'],
+      ...['overlay', 'plumtree', 'point-to-point', 'publish-subscribe', 'raft', 'rate-limits', 'replicated-jobs'],
+      ...['replicated-topics', 'request-response', 'sealed', 'subscriber-listings', 'voters']
     ])
   })
 
