@@ -38,10 +38,11 @@ needs('chromium').describe('the dashboard in a browser [slow]', () => {
 
   before(async () => {
     dataDir = stack.use(await temporaryFolder()).path
-    await startFront([])
-    const join = async (name: string, region: string) =>
-      stack.use(await hostProcess<Script>(SCRIPT, { name, region, bootstrap: front.addresses }))
-    ;[middle, back] = await Promise.all([join('middle', 'west'), join(BACK, 'east')])
+    // The seed is the node that survives every test. Any other would be unjoined once it is alone, and could admit no new node.
+    middle = stack.use(await hostProcess<Script>(SCRIPT, { name: 'middle', region: 'west' }))
+    const bootstrap = middle.addresses
+    await startFront(bootstrap)
+    back = stack.use(await hostProcess<Script>(SCRIPT, { name: BACK, region: 'east', bootstrap }))
     command = new Phoenix(['dashboard', '--data', dataDir], { cwd: dataDir })
     stack.defer(async () => void (await command.stop('SIGKILL')))
     await Promise.all([middle.call('middle', MARKUP), back.call('back', MARKUP)])
