@@ -104,7 +104,9 @@ function applyEntries(view: MembershipView, member: MemberEntry, item: DeltaItem
 function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry): void {
   const { log } = member
   const { maxEntries, maxEntryBytes } = view.options
-  if (entry.value !== undefined && !log.fits(entry, maxEntries, maxEntryBytes)) {
+  // During a full transfer, the log holds the former entries beside the new ones.
+  const logs = member.refill === undefined ? 1 : 2
+  if (entry.value !== undefined && !log.fits(entry, logs * maxEntries, logs * maxEntryBytes)) {
     view.truncated.add(member)
     // The new value does not fit, but the old one is stale and must go.
     const known = log.live.get(entry.key)

@@ -44,6 +44,17 @@ describe('a misbehaving member', () => {
     assert.equal(machine.member('other')?.entries.get('a')?.value, 'small again')
   })
 
+  it('is not confused with one whose full transfer replaces large entries', () => {
+    const { machine, announce, receive } = meet(1_000)
+    const value = 'x'.repeat(700)
+    announce([{ key: 'old', version: 1, value }])
+    const claim = { peer: 'other', incarnation: 1, refutation: 0, state: 'alive' as const }
+    const log = { from: 0, to: 3, done: true, full: true, floor: 2, entries: [{ key: 'new', version: 3, value }] }
+    receive({ kind: 'delta', last: true, items: [{ ...claim, ...log }] })
+    assert.deepEqual([...machine.member('other')!.entries.keys()], ['new'])
+    assert.ok(!machine.crowded)
+  })
+
   it('has the same bound for its own entries', () => {
     const { machine } = meet(1_000)
     machine.handle({ kind: 'set', key: 'a', value: 'small' }, 0, [])
