@@ -22,7 +22,7 @@ const SCHEDULE: ScheduleOptions = { retryAfter: 5_000, gap: 50, concurrency: 4 }
 export class DirectoryAnnouncer {
   /** Whether the membership entry says that a name is not in the DHT. */
   hasBacklog = false
-  #isRunning = false
+  isRunning = false
   readonly #c: DirectoryInit
   readonly #schedule: AnnouncementSchedule
   #turnover = new Turnover(0, 0)
@@ -48,13 +48,13 @@ export class DirectoryAnnouncer {
   }
 
   start(): void {
-    if (this.#ending.signal.aborted) return
-    this.#isRunning = true
+    if (this.isStopped) return
+    this.isRunning = true
     this.#pump()
   }
 
   pause(): void {
-    this.#isRunning = false
+    this.isRunning = false
     this.#timer?.cancel()
     this.#checkTimer?.cancel()
     this.#checkTimer = undefined
@@ -70,6 +70,10 @@ export class DirectoryAnnouncer {
     this.#ending.abort()
     for (const name of this.#known) this.#giveUp(name, stoppedError())
     this.pause()
+  }
+
+  get isStopped(): boolean {
+    return this.#ending.signal.aborted
   }
 
   provide(name: string): void {
@@ -99,21 +103,26 @@ export class DirectoryAnnouncer {
   }
 
   async provided(name: string): Promise<void> {
-    if (this.#ending.signal.aborted) throw stoppedError()
+    if (this.isStopped) throw stoppedError()
     if (!this.#known.has(name)) throw notProvided(name)
     if (this.#backlog.has(name)) this.#backlog.set(name, this.#backlog.get(name) ?? Promise.withResolvers())
     await this.#backlog.get(name)?.promise
   }
 
+  async flushed(): Promise<void> {
+    await Promise.allSettled(Array.from(this.#backlog.keys(), (name) => this.provided(name)))
+    if (this.isStopped) throw stoppedError()
+  }
+
   #reportBacklog(): void {
-    if (this.hasBacklog === this.#backlog.size > 0 || this.#ending.signal.aborted) return
+    if (this.hasBacklog === this.#backlog.size > 0 || this.isStopped) return
     this.hasBacklog = !this.hasBacklog
     if (this.hasBacklog) this.#c.membership.set(BACKLOG_KEY, true)
     else this.#c.membership.delete(BACKLOG_KEY)
   }
 
   #pump(): void {
-    if (!this.#isRunning || this.#known.size === 0) return
+    if (!this.isRunning || this.#known.size === 0) return
     if (this.#checkTimer === undefined) {
       this.#beginRound()
       this.#scheduleCheck()
@@ -141,7 +150,7 @@ export class DirectoryAnnouncer {
     if (succeeded) {
       this.#backlog.get(name)?.resolve()
       // A pause has put every name back into the backlog.
-      if (this.#isRunning) this.#backlog.delete(name)
+      if (this.isRunning) this.#backlog.delete(name)
       this.#reportBacklog()
     } else if (this.#known.has(name)) this.#schedule.retry(name, this.#c.clock.monotonic())
     this.#pump()

@@ -1,6 +1,6 @@
 /** Finds the names that hosts have yet to store in the DHT. */
 
-import { BACKLOG_KEY, NEED_KEY } from '../../protocols/directory/constants.ts'
+import { BACKLOG_KEY, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
 import {
   BACKLOGS,
   type BacklogMessage,
@@ -15,16 +15,19 @@ import { sleep } from '../base/deadline.ts'
 import { Limiter } from '../base/limiter.ts'
 import { PendingCalls } from '../links/pending-calls.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
+import { hasWholeView } from '../membership/core/crowding.ts'
 import type { DirectoryAnnouncer } from './announcer.ts'
 import type { DirectoryInit } from './types.ts'
 
 type Answer = Extract<BacklogMessage, { kind: 'answer' }>
 
-/** How long, and at which interval, a node asks again while it does not know every backlog. */
-export const RETRY_FOR_MS = 10_000
+/** No backlog outlasts a round of announcements, so a list from before then is of no use. */
+const INHERIT_FOR_MS = PROVIDER_LIFETIME / 2
+/** The first delay before a node asks again for a list. */
 export const RETRY_MS = 500
+const MAX_RETRY_MS = 8_000
 const ANSWER_TIMEOUT_MS = 5_000
-const ASKED_MEMBERS = 3
+const ASKED_PEERS = 3
 const MAX_CONCURRENT_HOSTS = 16
 
 /**
@@ -36,11 +39,12 @@ export class Backlogs implements LinkHandler {
   readonly protocol = BACKLOGS
   readonly lanes = ['normal'] as const
   readonly #c: DirectoryInit
-  readonly #own: Pick<DirectoryAnnouncer, 'provides' | 'hasBacklog'>
+  readonly #own: Pick<DirectoryAnnouncer, 'provides' | 'hasBacklog' | 'isStopped'>
   readonly #calls: PendingCalls<Link, Answer>
   /** The addresses of hosts that the view may lack. A host stays until it denies a backlog or cannot be dialled. */
   readonly #remembered = new BoundedMap<string, readonly string[]>(MAX_TRACKED_PEERS)
   #hasInherited = false
+  #failures = 0
   #pruning: Promise<unknown> | undefined
 
   constructor(components: DirectoryInit, own: DirectoryAnnouncer) {
@@ -57,23 +61,30 @@ export class Backlogs implements LinkHandler {
     this.#inherit().catch(() => {})
   }
 
-  /** Learns the hosts with a backlog from a connected member. Returns false if there are too many, or no member knows. */
+  /** Learns the hosts with a backlog from a connected peer. Returns false if there are too many, or no peer knows. */
   async refresh(): Promise<boolean> {
     const { membership, host } = this.#c
     if (!membership.crowded) return true
-    const connected = [...membership.members()].filter(({ record }) => host.isConnected(record.peer))
-    const whole = connected.filter(({ entries }) => !entries.has(NEED_KEY))
-    const lists = (whole.length > 0 ? whole : connected)
-      .slice(0, ASKED_MEMBERS)
-      .map(async ({ record }) => (await this.#call(record.peer, undefined)).hosts ?? Promise.reject())
+    const contacts = membership.contacts()
+    const whole = contacts.filter((peer) => hasWholeView(membership.member(peer)))
+    const peers = whole.length > 0 ? whole : contacts
+    // Nodes that have yet to inherit may be each other's first contacts, so each attempt begins at another one.
+    const first = this.#failures % peers.length
+    const lists = [...peers.slice(first), ...peers.slice(0, first)]
+      .slice(0, ASKED_PEERS)
+      .map(async (peer) => (await this.#call(peer, undefined)).hosts ?? Promise.reject())
     const hosts = await Promise.any(lists).catch(() => undefined)
-    if (hosts === undefined || hosts.length === MAX_HOSTS) return false
+    if (hosts === undefined || hosts.length === MAX_HOSTS) {
+      this.#failures++
+      return false
+    }
     for (const [peer, addresses] of hosts) if (peer !== host.peer) this.#remembered.set(peer, addresses)
+    this.#hasInherited = true
     return true
   }
 
   /** Calls `found` for each host with a backlog that provides the name. Returns false if a connected host has not answered. */
-  async search(name: string, found: (peer: string) => void, hosts = this.#hosts()): Promise<boolean> {
+  async search(name: string, found: (peer: string) => void, hosts = this.#hostsToAsk()): Promise<boolean> {
     const { host } = this.#c
     const ask = async (peer: string, addresses: readonly string[]): Promise<boolean> => {
       try {
@@ -115,13 +126,21 @@ export class Backlogs implements LinkHandler {
     this.#calls.fail(link, () => new MeshError('ERR_LINK_CLOSED', 'The link closed before the node answered.'))
   }
 
-  /** Nodes that found a mesh with crowded views have no member to inherit from, so the wait is bounded. */
+  /** A founder has nothing to inherit, because the hosts that join it announce before they are ready. */
   async #inherit(): Promise<void> {
     const { membership, clock } = this.#c
     await membership.whenJoined({ timeout: Number.POSITIVE_INFINITY })
-    const until = clock.monotonic() + RETRY_FOR_MS
-    while (!(await this.refresh()) && clock.monotonic() < until) await sleep(clock, RETRY_MS)
+    const until = clock.monotonic() + INHERIT_FOR_MS
+    for (let delay = RETRY_MS; !this.#hasInherited && !this.#own.isStopped; delay = Math.min(2 * delay, MAX_RETRY_MS)) {
+      if (membership.isFounder || clock.monotonic() >= until || (await this.refresh())) break
+      await sleep(clock, delay)
+    }
     this.#hasInherited = true
+  }
+
+  /** A whole view has the names of its members, however many of those are still announcing. */
+  #hostsToAsk(): Map<string, readonly string[]> {
+    return this.#c.membership.crowded ? this.#hosts() : new Map()
   }
 
   #hosts(): Map<string, readonly string[]> {

@@ -29,11 +29,15 @@ export function createDirectory(init: DirectoryInit): Directory {
   })
   routing.select(HOST_PREFIX, (_key, blobs) => newestHostRecord(blobs))
   return {
+    get isRunning() {
+      return announcer.isRunning
+    },
     start: () => announcer.start(),
     pause: () => announcer.pause(),
     stop: () => announcer.stop(),
     provide: (name) => announcer.provide(name),
     provided: (name) => announcer.provided(name),
+    flushed: () => announcer.flushed(),
     withdraw: (name) => announcer.withdraw(name),
     find: (name, wait = {}) => finder.find(name, wait),
     locate: (peer, wait = {}) => finder.locate(peer, wait),

@@ -6,12 +6,14 @@ import { MeshError } from '../../protocols/errors.ts'
 import { abortable, aborted, handled, sleep } from '../base/deadline.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { WaitOptions } from '../base/ports.ts'
-import { type Backlogs, RETRY_FOR_MS, RETRY_MS } from './backlogs.ts'
+import { type Backlogs, RETRY_MS } from './backlogs.ts'
 import { ExpiringCache } from './cache.ts'
 import type { DirectoryInit, FindOptions, Location } from './types.ts'
 
 /** Providers that one lookup dials at a time. After a deployment, most of them have stopped. */
 const MAX_CONCURRENT_DIALS = 16
+/** How long a lookup is repeated while it does not know every backlog. */
+const RETRY_FOR_MS = 10_000
 const CACHE_ENTRIES = 4_096
 /** How long found hosts are cached. An empty result is not, because it would hide an agent that starts just after it. */
 const CACHE_MS = 30_000

@@ -18,6 +18,8 @@ export interface FindOptions extends WaitOptions {
 
 /** Resolves agent names to hosts that are missing from the membership view. */
 export interface Directory {
+  /** Whether the nodes announce their names, because some view is full. */
+  readonly isRunning: boolean
   /** Starts or resumes announcing the provided names. Lookups work without it. */
   start(): void
   /** Stops announcing until the next `start`. Pending `provided` calls resolve, because no node needs the records. */
@@ -30,6 +32,8 @@ export interface Directory {
    * provided or is withdrawn, and with `ERR_STOPPED`.
    */
   provided(name: string): Promise<void>
+  /** Resolves once each name that is provided now has been published or withdrawn. */
+  flushed(): Promise<void>
   /** Stops announcing a name. Records on other nodes remain until they expire. */
   withdraw(name: string): void
   /**
@@ -54,7 +58,10 @@ export interface DirectoryInit {
   routing: ProviderTable
   links: Pick<Links, 'register' | 'to'>
   clock: Clock
-  membership: Pick<Membership, 'self' | 'joins' | 'members' | 'subscribe' | 'crowded' | 'whenJoined' | 'set' | 'delete'>
+  membership: Pick<
+    Membership,
+    'self' | 'joins' | 'member' | 'members' | 'subscribe' | 'crowded' | 'isFounder' | 'whenJoined' | 'set' | 'delete'
+  > & { contacts(): string[] }
   /** Overrides the pace of announcements. */
   schedule?: Partial<ScheduleOptions>
 }

@@ -1,11 +1,11 @@
 /** Brings the holders of one map into a view that cannot hold the whole mesh. */
 
-import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import { fingerprint } from '../base/core/fingerprint.ts'
 import { pick } from '../base/core/pick.ts'
 import { handled, sleep, withDeadline } from '../base/deadline.ts'
+import { hasWholeView } from '../membership/core/crowding.ts'
 import type { HolderInquiries } from './holder-inquiries.ts'
 import type { MapHolders } from './map-holders.ts'
 import type { GossipComponents } from './types.ts'
@@ -136,7 +136,7 @@ export class HolderSearch {
       if (isAlive && !this.#isComplete) search.found.add(peer)
     }
     const members = [...membership.members()].filter(({ state }) => state === 'alive')
-    const whole = members.filter(({ entries }) => !entries.has(NEED_KEY))
+    const whole = members.filter(hasWholeView)
     const near = (whole.length > 0 ? whole : members).filter(({ record }) => host.isConnected(record.peer))
     const asked = pick(near.length > 0 ? near : whole, ASKED_MEMBERS, () => rng.random())
     const visits = asked.map(({ record }) => handled(this.#visit(record.peer, search, signal)))

@@ -120,6 +120,14 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     return this.#machine.crowded
   }
 
+  get needsAnnouncements(): boolean {
+    return this.#machine.needsAnnouncements
+  }
+
+  get isFounder(): boolean {
+    return this.#machine.isFounder
+  }
+
   /** True if an overlay keeps a few connections per node. Otherwise membership tries to build a full mesh. */
   get sparse(): boolean {
     return this.#machine.sparse

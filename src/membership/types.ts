@@ -22,6 +22,8 @@ export interface Membership {
   readonly partial: boolean
   /** The mesh may have more nodes than the view lists, because this view or those of all its contacts have reached `limits.members`. */
   readonly crowded: boolean
+  /** Some node can find a new name of this node only once the DHT has it. */
+  readonly needsAnnouncements: boolean
   /** Calls `listener` whenever `crowded` has changed. */
   onCrowded(listener: () => void): void
   /** Sets a local entry, starts disseminating it and returns its version. */
@@ -39,6 +41,8 @@ export interface Membership {
    * It reads the clock, because it is false from the first moment after a sleep.
    */
   readonly isJoined: boolean
+  /** The node has once joined without a peer that had joined before it. */
+  readonly isFounder: boolean
   /** Rises each time that the node joins. What it learned before then may be outdated. */
   readonly joins: number
   /** Whether the node is unjoined because it has just slept or stalled. It lasts for at most 4 s. */

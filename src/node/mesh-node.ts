@@ -199,14 +199,19 @@ export class MeshNode implements Node {
       }
       const waiting = new AbortController()
       const removal = this.#services.enrolment?.removal
-      const joined = abortable(
-        this.#services.membership.joinedOrRefused(peers, { signal: waiting.signal }),
-        removal,
-        () => removal!.reason
-      )
+      const { membership, directory } = this.#services
+      let isAnnouncing = false
+      const join = async (): Promise<void> => {
+        await membership.joinedOrRefused(peers, { signal: waiting.signal })
+        // An agent that was registered while the node had no peers has not waited for its announcement.
+        isAnnouncing = peers > 0 && membership.needsAnnouncements
+        if (isAnnouncing) await directory.flushed()
+      }
+      const joined = abortable(join(), removal, () => removal!.reason)
       const timedOut = (): MeshError => {
-        const status = this.#services.membership.joinStatus()
-        const summary = `ready() timed out after ${options.timeout} ms with ${status.peers} of ${peers} peers.`
+        const status = membership.joinStatus()
+        const cause = isAnnouncing ? 'while announcing agents in the DHT' : `with ${status.peers} of ${peers} peers`
+        const summary = `ready() timed out after ${options.timeout} ms ${cause}.`
         return new MeshError('ERR_TIMEOUT', [summary, ...status.attempts].join(' '), { details: status })
       }
       return withDeadline(joined, this.#services.clock, options, timedOut).finally(() => waiting.abort())

@@ -22,7 +22,7 @@ export interface ResolverComponents {
   host: Host
   router: Router
   membership: Membership
-  directory: Pick<Directory, 'find' | 'forget'>
+  directory: Pick<Directory, 'find' | 'forget' | 'isRunning'>
   foreign: Pick<ForeignTable, 'at'>
   placedHosts: PlacedHosts
   absentHosts: AbsentHosts
@@ -180,7 +180,7 @@ export class Resolver {
 
   /** Resolves once a lookup has added an instance to the router. Rejects with `ERR_NO_RESPONDERS`, `ERR_CIRCUIT_OPEN`, `ERR_NOT_JOINED` or `ERR_OVERLOADED`. */
   find(name: string, constraints: RouteConstraints | undefined): Promise<void> {
-    const { router, membership, foreign } = this.#components
+    const { router, membership, foreign, directory } = this.#components
     const { peer, instance, key } = constraints ?? {}
     if (peer !== undefined && instance === undefined && foreign.at(peer) !== undefined)
       return this.#addExternalRoute(name, peer)
@@ -193,9 +193,10 @@ export class Resolver {
     const id = `${peer ?? ''}/${name}`
     let asking = this.#lookups.get(id)
     if (asking === undefined) {
-      const found = membership.crowded
-        ? this.#lookUp(name, constraints, otherwise)
-        : this.#awaitAnnouncement(name, peer, otherwise)
+      const lookUp = (): Promise<void> => this.#lookUp(name, constraints, otherwise)
+      // Small views pass on only their own members, so a host behind them can be missing from a view that has room.
+      const lookUpLate = (): Promise<void> => (directory.isRunning ? lookUp() : Promise.reject(otherwise))
+      const found = membership.crowded ? lookUp() : this.#awaitAnnouncement(name, peer, otherwise).catch(lookUpLate)
       asking = found.finally(() => this.#lookups.delete(id))
       this.#lookups.set(id, asking)
     }

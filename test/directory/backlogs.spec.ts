@@ -108,6 +108,24 @@ describe('a lookup while hosts have backlogs', () => {
     assert.deepEqual(await find(4_000), ['host-0', 'stored'])
   })
 
+  it('gives other nodes no list while too many hosts are announcing', async () => {
+    listed = many
+    start()
+    await clock.advance(120_000)
+    assert.equal(listing(), undefined)
+    listed = ['last']
+    await clock.advance(10_000)
+    assert.deepEqual(listing(), ['last'])
+  })
+
+  it('has a list at once if it has founded the mesh', async () => {
+    listed = undefined
+    view.isFounder = true
+    start()
+    await clock.advance(0)
+    assert.deepEqual(listing(), [])
+  })
+
   it('lists inherited and evicted hosts for other nodes, until they have finished', async () => {
     listed = undefined
     start()

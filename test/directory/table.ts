@@ -88,6 +88,7 @@ export class FakeView {
   self: MemberRecord
   joins = 1
   crowded = false
+  isFounder = false
   readonly entries = new Map<string, unknown>()
   readonly #listeners: Array<(event: MembershipEvent) => void> = []
   whenJoined = () => undefined
@@ -100,6 +101,14 @@ export class FakeView {
 
   members(): Member[] {
     return Array.from({ length: 8 }, (_, i) => this.memberOf(`member-${i}`))
+  }
+
+  contacts(): string[] {
+    return this.members().map(({ record }) => record.peer)
+  }
+
+  member(peer: string): Member {
+    return this.memberOf(peer)
   }
 
   memberOf(peer: string, incarnation = 1): Member {

@@ -1,10 +1,11 @@
 /** Decides whether the view may lack a part of the mesh, because it or the views that supply it are too small. */
 
-import { NEED_KEY } from '../../../protocols/directory/constants.ts'
+import { DHT_ONLY_KEY, NEED_KEY } from '../../../protocols/directory/constants.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { OVERLAY_KEY } from '../../../protocols/hyparview/constants.ts'
 import { announce } from './announce.ts'
 import { askFor } from './dissemination.ts'
+import type { Member } from './types.ts'
 import type { Contact } from './view/contact.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
@@ -31,10 +32,22 @@ export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
     setCrowding(view, 'crowded')
   } else if (view.partial ? steady - view.fullAt >= options.retention : hasManySmallViews(view))
     setCrowding(view, live === sources.length ? 'none' : 'easing')
+  const isDhtOnly = view.partial && !sources.some(({ peer, isFull }) => !isFull && hasWholeView(known.get(peer)))
+  if (isDhtOnly !== view.own.entries.has(DHT_ONLY_KEY)) announce(view, DHT_ONLY_KEY, isDhtOnly || undefined)
   if (view.isFull === (room === 0)) return
   view.isFull = room === 0
   // Views that agree exchange no digest, so the contacts would go on taking this one for full.
   if (room > 0) for (const contact of sources) askFor(view, contact, false)
+}
+
+/** A minimal client has no overlay and no view. */
+export function hasWholeView(member: Pick<Member, 'entries'> | undefined): boolean {
+  return member?.entries.has(OVERLAY_KEY) === true && !member.entries.has(NEED_KEY)
+}
+
+/** A lookup learns of a host that is still announcing from a whole view. That takes a whole view on both sides. */
+export function needsAnnouncements({ partial, crowdedMembers }: MembershipView): boolean {
+  return partial || crowdedMembers.values().some(({ entries }) => entries.has(DHT_ONLY_KEY))
 }
 
 /** The contact's view has the same hash. If it is crowded too, both may lack the same members. */
@@ -47,11 +60,11 @@ export function onAgreement(view: MembershipView, { peer, isFull }: Contact): vo
 
 /**
  * After a mesh has shrunk, every view is crowded, so one has to end that by itself. Nodes that reach the mesh only through
- * full views have room and agree too, but they see members that are not easing. A minimal client has no overlay and no view.
+ * full views have room and agree too, but they see members that are not easing.
  */
 function hasShrunk({ known, live }: MembershipView): boolean {
   const members = [...known.values()]
-  if (members.some((member) => crowdingOf(member) === 'none' && member.entries.has(OVERLAY_KEY))) return false
+  if (members.some(hasWholeView)) return false
   return 2 * members.filter((member) => crowdingOf(member) === 'easing').length > live
 }
 

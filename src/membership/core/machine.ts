@@ -5,7 +5,7 @@ import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
 import { CatchUp, confirmMember } from './catch-up.ts'
-import { reviewCrowding } from './crowding.ts'
+import { needsAnnouncements, reviewCrowding } from './crowding.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, hastenClaims, onAck, onBuckets, onDelta, onDigest } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
@@ -192,6 +192,14 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   /** True if the view may lack a part of the mesh. See `crowding.ts`. */
   get crowded(): boolean {
     return this.#view.partial
+  }
+
+  get needsAnnouncements(): boolean {
+    return needsAnnouncements(this.#view)
+  }
+
+  get isFounder(): boolean {
+    return this.#join.isFounder
   }
 
   get sparse(): boolean {

@@ -38,6 +38,8 @@ const MAX_FORMER_PEERS = MAX_TRACKED_PEERS
  */
 export class JoinState {
   isJoined = false
+  /** The node has once joined without a peer that had joined before it. */
+  isFounder = false
   readonly #bootstrap: BootstrapList
   readonly #view: MembershipView
   readonly #wakeUp: WakeUp
@@ -187,9 +189,10 @@ export class JoinState {
     const joining = [...view.contacts.values()].filter(({ isJoining }) => isJoining).map(({ peer }) => peer)
     const mayFound = view.now >= this.#graceUntil
     const awaits = mayFound ? this.#awaited(joining) : undefined
-    if ((mayFound && this.#isSeed) || this.#mayRejoin(joining) || isFounder(view.own.peer, awaits, founders))
+    if ((mayFound && this.#isSeed) || this.#mayRejoin(joining) || isFounder(view.own.peer, awaits, founders)) {
+      this.isFounder = true
       this.#join()
-    else this.#announce(joining.length === 0 ? undefined : { awaits, leads: this.#bootstrap.leads })
+    } else this.#announce(joining.length === 0 ? undefined : { awaits, leads: this.#bootstrap.leads })
   }
 
   /** Two nodes may restart while a third runs on, so they first give the remembered peers that had not left time to connect. */

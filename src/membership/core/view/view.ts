@@ -291,12 +291,15 @@ export class MembershipView {
   }
 
   /**
-   * Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. A member
-   * in doubt counts as connected, because its eviction would hide its death.
+   * Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. Two kinds
+   * go before other connected members. A contact with a full view may have no other node to pass it on, and the eviction of a
+   * member in doubt would hide its death.
    */
   #closeness(peer: string, { record }: SignedRecord): number {
-    const isNear = this.contacts.has(peer) || (this.doubted.size > 0 && this.doubted.has(this.known.get(peer)!))
-    return (this.pinned.has(peer) ? 8 : 0) + (isNear ? 4 : 0) - tierOf(this.own.record, record)
+    const contact = this.contacts.get(peer)
+    const isNeeded = contact?.isFull === true || (this.doubted.size > 0 && this.doubted.has(this.known.get(peer)!))
+    const tie = isNeeded ? 8 : contact === undefined ? 0 : 4
+    return (this.pinned.has(peer) ? 16 : 0) + tie - tierOf(this.own.record, record)
   }
 }
 
