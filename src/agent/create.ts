@@ -6,7 +6,9 @@ import type { Discovery } from '../contracts/discovery.ts'
 import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import { lost } from '../delivery/sender/dead-letters/losses.ts'
+import type { Directory } from '../directory/types.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
+import type { SharedPins } from '../membership/shared-pins.ts'
 import type { ReceiptLog } from '../messaging/outgoing/receipt.ts'
 import { PublicationFactory } from '../pubsub/common/publishing.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -107,6 +109,8 @@ type AgentsComponents = Components &
     keys: KeysDriver
     sent: ReceiptLog
     states: StoredStates
+    pins: SharedPins
+    directory: Directory
   }
 
 interface AgentServices {

@@ -46,6 +46,19 @@ describe('an agent with local state that becomes coordinated', () => {
     assert.equal(await next.state.get('total'), 100)
   })
 
+  for (const bootstrap of ['answers', 'is out of reach'] as const) {
+    it(`is refused on a new folder if it registers before the join, and the bootstrap peer ${bootstrap}`, async () => {
+      await using mesh = await started(LOCAL)
+      mesh.crash(2)
+      await mesh.nodes[1]!.agent('other', LOCAL).then((other) => other.request('other', 1, { type: 'add' }))
+      if (bootstrap === 'is out of reach') mesh.partition([2], [0, 1])
+      const next = await (await mesh.restart(2)).agent('other', SHARED)
+      const read = next.state.get('total')
+      mesh.heal()
+      await assert.rejects(read, { code: 'ERR_CONFIG', message: /Start the agent with that dataDir/ })
+    })
+  }
+
   it('does not replace the state that the group has', async () => {
     await using mesh = await started(SHARED)
     await mesh.deploy({ ...LOCAL, coordinated: false })

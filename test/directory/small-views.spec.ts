@@ -115,6 +115,67 @@ describe('a view that cannot hold the mesh', () => {
     })
   }
 
+  it('finds the agents that a host has registered without peers, once it is ready', async () => {
+    ;[mesh, i, j] = await strangers()
+    mesh.crash(i)
+    mesh.partition([i], [...mesh.nodes.keys()].toSpliced(i, 1))
+    const host = await mesh.restart(i)
+    await hostMany(host, 60)
+    mesh.heal()
+    await host.ready()
+    await Promise.all(mesh.nodes.toSpliced(i, 1).map((node) => assertFinds(node, 59)))
+  })
+
+  /** The nodes from 6 on reach five whole nodes only through node 0. It and they hold one member each. */
+  async function behindDevice(count: number): Promise<Node[]> {
+    const device = { ...SMALL, limits: { members: 1 } }
+    const nodes = [device, ...Array(5).fill({ overlay: SMALL.overlay }), ...Array(count).fill(device)]
+    mesh = await createMesh({ nodes, ready: false })
+    mesh.partition([...nodes.keys()].slice(6), [1, 2, 3, 4, 5])
+    await mesh.advance(90_000)
+    return mesh.nodes.slice(6)
+  }
+
+  it('passes on a node that has no whole neighbour, which finds the new agents of a whole host', async () => {
+    const [device] = await behindDevice(1)
+    assert.ok(mesh.nodes.slice(1, 6).every((whole) => knows(whole, device!)))
+    await hostMany(mesh.nodes[3]!, 60)
+    mesh.heal()
+    await assertFinds(device!, 59)
+  })
+
+  it('lets a whole node call an agent that no view has passed on', async () => {
+    const host = (await behindDevice(2)).find((device) => !knows(mesh.nodes[0]!, device))!
+    await hostMany(host, 1)
+    const caller = await mesh.nodes[3]!.agent('caller')
+    const reply = caller.request('worker-0', null, { type: 'ping' })
+    await mesh.advance(1_990)
+    assert.deepEqual(mesh.nodes[3]!.agents('worker-0'), [])
+    mesh.heal()
+    assert.equal((await reply).data, 'pong')
+  })
+
+  it('does not delay the registrations of a whole host while every small view has a whole neighbour', async () => {
+    mesh = await createMesh({ nodes: [...Array(6).fill({}), { limits: { members: 2 } }], ready: false })
+    await mesh.advance(15_000)
+    const host = mesh.nodes.slice(0, 6).find((node) => !knows(mesh.nodes[6]!, node))!
+    const startedAt = mesh.now
+    await hostMany(host, 200)
+    assert.ok(mesh.now - startedAt < 1_000)
+    await assertFinds(mesh.nodes[6]!, 199)
+  })
+
+  it('refuses a host of a coordinated agent that has another group than a host outside its view', async () => {
+    ;[mesh, i, j] = await strangers({ disks: true, controlPlane: { voters: [0] } })
+    const handlers = { handle: { ping: () => 'pong' }, coordinated: true }
+    await mesh.nodes[i]!.agent('ledger', handlers)
+    const node = mesh.nodes[j]!
+    const group = await node.consensus('own', { voters: [node.peerId] })
+    const refusal = { code: 'ERR_CONFIG', message: /same coordinated or placed option/ }
+    await assert.rejects(node.agent('ledger', { ...handlers, coordinated: { group } }), refusal)
+    assert.equal(await (await node.agent('ledger', handlers)).state.get('total'), undefined)
+  })
+
   it('finds an agent although the clocks are days apart', async () => {
     ;[mesh, i, j] = await strangers({ clockSkew: 1_000 * 86_400_000 })
     await hostMany(mesh.nodes[i]!, 1)

@@ -135,14 +135,15 @@ export class AgentManager {
     const { receive, handle, coordinated, placed, signal, timeout, ...mailbox } = checkHandlers(handlers)
     let options: WaitOptions = { signal, timeout, ...wait }
     checkWait(options)
-    const { registry, clock, localState, consensus } = this.#components
+    const { registry, clock, localState, consensus, membership } = this.#components
     const instance = this.#newInstance()
     const by = isEnabled(placed) ? placed : coordinated
     if (isEnabled(by)) options = await this.#groupOpened(groupOf(by), options)
     const shared = isEnabled(by) ? consensus.coordinator(groupOf(by)) : undefined
     const backend = shared && new ReplicatedStateBackend(shared.coordinator)
     const state = new AgentStateStore(name, backend ?? this.#components.state())
-    const moving = backend && localState.share(name, state, backend, shared.parts.name)
+    const share = (): Promise<void> | undefined => backend && localState.share(name, state, backend, shared.parts.name)
+    const [wasJoined, moving] = [membership.isJoined, share()]
     if (moving !== undefined) await withDeadline(moving, clock, options)
     if (isEnabled(placed)) this.#checkSingleInstance(name)
     const host = { ...this.#inboxHost(name, instance, state, () => agent, contract), placed: isEnabled(placed), slots }
@@ -168,6 +169,10 @@ export class AgentManager {
     try {
       if (local.placed === undefined) await this.#announce(local, options)
       else await withDeadline(this.#offered(local), clock, options)
+      if (shared !== undefined) {
+        const checks = [wasJoined ? undefined : share(), localState.checkGroup(name, shared.parts.name)]
+        await withDeadline(Promise.all(checks), clock, options)
+      }
     } catch (error) {
       // The caller never gets the agent, so it cannot close it.
       void agent.close()
@@ -218,8 +223,7 @@ export class AgentManager {
     directory.provide(name)
     const version = this.#publish(local)
     await withDeadline(membership.announced(version), clock, options)
-    // Nodes outside the membership view can find it only through the directory.
-    if (!membership.crowded) return
+    if (!membership.needsAnnouncements) return
     const capabilities = local.inbox.contract && this.#components.catalog.provided(instance)
     await withDeadline(Promise.all([directory.provided(name), capabilities]), clock, options)
   }

@@ -1,7 +1,10 @@
 /** Keeps an agent from using one of several copies of its state. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Clock } from '../../base/ports.ts'
+import { sleep } from '../../base/deadline.ts'
+import type { Clock, Host } from '../../base/ports.ts'
+import type { Directory } from '../../directory/types.ts'
+import type { SharedPins } from '../../membership/shared-pins.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { AbsentHosts } from '../../routing/absent-hosts.ts'
 import type { Router } from '../../routing/core/router.ts'
@@ -12,11 +15,16 @@ import { type AgentStateStore, agentOfKey, STATE_PREFIX } from '../state/state.t
 import type { ReplicatedStateBackend } from '../state/state-backend.ts'
 import type { StoredStates } from '../state/stored-states.ts'
 
+const ADMISSION_POLL_MS = 100
+
 export interface LocalStateMonitorComponents {
   readonly self: string
   readonly store: () => Store
-  readonly clock: Pick<Clock, 'endOfIteration'>
-  readonly membership: Pick<Membership, 'members' | 'isJoined' | 'crowded'>
+  readonly clock: Pick<Clock, 'endOfIteration' | 'after'>
+  readonly host: Pick<Host, 'isConnected'>
+  readonly membership: Pick<Membership, 'member' | 'members' | 'isJoined' | 'crowded'>
+  readonly directory: Pick<Directory, 'find' | 'forget'>
+  readonly pins: SharedPins
   readonly router: Pick<Router, 'group'>
   readonly absent: Pick<AbsentHosts, 'isEmpty' | 'lost'>
   readonly states: StoredStates
@@ -48,7 +56,7 @@ export class LocalStateMonitor {
 
   /**
    * Guards the state of an instance that is coordinated by `group`. If the agent may have local state anywhere, it returns a promise for the move
-   * of that state, which must end before the instance opens.
+   * of that state, which must end before the instance opens. If the node has not joined, call it again once it has.
    */
   share(
     name: string,
@@ -64,14 +72,38 @@ export class LocalStateMonitor {
     }
     state.onUse = used
     const elsewhere = states.guardShared(name)
+    state.otherCopyError = membership.isJoined ? undefined : elsewhere
     const isMarked = store().version(state.prefix) !== 0
     if (!isMarked && elsewhere() === undefined && !membership.crowded) return undefined
     return moveToGroup(name, store(), backend).then(async (hasState) => {
       if (hasState) used()
-      else state.otherCopyError = elsewhere
+      state.otherCopyError = hasState ? undefined : elsewhere
       if (isMarked) states.review()
       if (!hasState && membership.crowded && elsewhere() === undefined) await states.checkBeyondView(name)
     })
+  }
+
+  /**
+   * Rejects if a host outside a crowded view keeps the agent's state in another group. Call it once the directory has the
+   * agent, so that of two hosts that start together at least one finds the other. One host that agrees speaks for the earlier ones.
+   */
+  async checkGroup(agent: string, group: string): Promise<void> {
+    const { membership, directory, pins, host, clock, router } = this.#components
+    if (!membership.crowded) return
+    directory.forget(agent)
+    for await (const peer of directory.find(agent)) {
+      const owner = {}
+      pins.set(owner, peer, true)
+      try {
+        while (host.isConnected(peer) && !membership.member(peer)?.version) await sleep(clock, ADMISSION_POLL_MS)
+        const error = this.#otherGroupError(agent, group)
+        if (error !== undefined) throw error
+        const instances = router.group(agent)?.targets.get(peer)?.members ?? []
+        if (instances.some(({ coordinated }) => coordinated === group)) return
+      } finally {
+        pins.set(owner, peer, false)
+      }
+    }
   }
 
   /** Watches the local state of one instance. Returns the function to call when the instance closes. */

@@ -50,6 +50,8 @@ export class AgentStateStore implements AgentState {
     this.#refuseIfElsewhere()
     for (;;) {
       const [value, settled] = await Promise.all([this.peek(key), this.stateBackend.settled()])
+      // The node may have joined during the read.
+      this.#refuseIfElsewhere()
       if (settled) return value
     }
   }
