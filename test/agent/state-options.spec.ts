@@ -50,14 +50,37 @@ describe('an agent with local state that becomes coordinated', () => {
     it(`is refused on a new folder if it registers before the join, and the bootstrap peer ${bootstrap}`, async () => {
       await using mesh = await started(LOCAL)
       mesh.crash(2)
-      await mesh.nodes[1]!.agent('other', LOCAL).then((other) => other.request('other', 1, { type: 'add' }))
+      const old = await mesh.nodes[1]!.agent('other', LOCAL)
+      await old.request('other', 1, { type: 'add' })
+      await old.close()
       if (bootstrap === 'is out of reach') mesh.partition([2], [0, 1])
-      const next = await (await mesh.restart(2)).agent('other', SHARED)
-      const read = next.state.get('total')
+      const handle = {
+        read: ((_, ctx) => ctx.state.get('total')) as Receiver,
+        write: ((_, ctx) => ctx.commit([{ type: 'put', key: 'total', value: 0 }])) as Receiver
+      }
+      const next = await (await mesh.restart(2)).agent('other', { handle, coordinated: true })
+      const calls = Object.keys(handle).map((type) => next.request('other', null, { type }))
+      const refusal = { code: 'ERR_CONFIG', message: /Start the agent with that dataDir/ }
+      const uses = [next.state.get('total'), Array.fromAsync(next.state.entries()), ...calls]
+      const refused = Promise.all(uses.map((use) => assert.rejects(use, refusal)))
+      await mesh.advance(100)
       mesh.heal()
-      await assert.rejects(read, { code: 'ERR_CONFIG', message: /Start the agent with that dataDir/ })
+      await refused
+      assert.equal(await (await mesh.nodes[1]!.agent('other', SHARED)).state.get('total'), 1)
     })
   }
+
+  it('uses the state of the group if it registers before the join, although another folder has local state', async () => {
+    await using mesh = await started(SHARED)
+    mesh.crash(2)
+    await mesh.deploy({ ...LOCAL, coordinated: false })
+    await mesh.book(5)
+    mesh.partition([2], [0, 1])
+    const next = await (await mesh.restart(2)).agent('ledger', SHARED)
+    mesh.heal()
+    await mesh.nodes[2]!.ready()
+    assert.equal(await next.state.get('total'), 100)
+  })
 
   it('does not replace the state that the group has', async () => {
     await using mesh = await started(SHARED)

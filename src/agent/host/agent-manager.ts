@@ -8,6 +8,7 @@ import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
@@ -142,8 +143,7 @@ export class AgentManager {
     const shared = isEnabled(by) ? consensus.coordinator(groupOf(by)) : undefined
     const backend = shared && new ReplicatedStateBackend(shared.coordinator)
     const state = new AgentStateStore(name, backend ?? this.#components.state())
-    const share = (): Promise<void> | undefined => backend && localState.share(name, state, backend, shared.parts.name)
-    const [wasJoined, moving] = [membership.isJoined, share()]
+    const moving = backend && localState.share(name, state, backend, shared.parts.name)
     if (moving !== undefined) await withDeadline(moving, clock, options)
     if (isEnabled(placed)) this.#checkSingleInstance(name)
     const host = { ...this.#inboxHost(name, instance, state, () => agent, contract), placed: isEnabled(placed), slots }
@@ -169,9 +169,10 @@ export class AgentManager {
     try {
       if (local.placed === undefined) await this.#announce(local, options)
       else await withDeadline(this.#offered(local), clock, options)
-      if (shared !== undefined) {
-        const checks = [wasJoined ? undefined : share(), localState.checkGroup(name, shared.parts.name)]
-        await withDeadline(Promise.all(checks), clock, options)
+      if (backend !== undefined && membership.crowded && membership.isJoined) {
+        // The lookup may outlast a request. If it fails, the first use of the state repeats it and gets the error.
+        await withDeadline(Promise.allSettled([state.verify?.(backend)]), clock, options)
+        if (!this.#local.has(agent)) throw stoppedError()
       }
     } catch (error) {
       // The caller never gets the agent, so it cannot close it.

@@ -16,13 +16,14 @@ import type { ReplicatedStateBackend } from '../state/state-backend.ts'
 import type { StoredStates } from '../state/stored-states.ts'
 
 const ADMISSION_POLL_MS = 100
+const ADMISSION_TIMEOUT_MS = 15_000
 
 export interface LocalStateMonitorComponents {
   readonly self: string
   readonly store: () => Store
   readonly clock: Pick<Clock, 'endOfIteration' | 'after'>
   readonly host: Pick<Host, 'isConnected'>
-  readonly membership: Pick<Membership, 'member' | 'members' | 'isJoined' | 'crowded'>
+  readonly membership: Pick<Membership, 'member' | 'members' | 'isJoined' | 'whenJoined' | 'crowded'>
   readonly directory: Pick<Directory, 'find' | 'forget'>
   readonly pins: SharedPins
   readonly router: Pick<Router, 'group'>
@@ -56,7 +57,7 @@ export class LocalStateMonitor {
 
   /**
    * Guards the state of an instance that is coordinated by `group`. If the agent may have local state anywhere, it returns a promise for the move
-   * of that state, which must end before the instance opens. If the node has not joined, call it again once it has.
+   * of that state, which must end before the instance opens.
    */
   share(
     name: string,
@@ -72,30 +73,45 @@ export class LocalStateMonitor {
     }
     state.onUse = used
     const elsewhere = states.guardShared(name)
-    state.otherCopyError = membership.isJoined ? undefined : elsewhere
-    const isMarked = store().version(state.prefix) !== 0
-    if (!isMarked && elsewhere() === undefined && !membership.crowded) return undefined
-    return moveToGroup(name, store(), backend).then(async (hasState) => {
-      if (hasState) used()
-      state.otherCopyError = hasState ? undefined : elsewhere
-      if (isMarked) states.review()
-      if (!hasState && membership.crowded && elsewhere() === undefined) await states.checkBeyondView(name)
-    })
+    const review = (backend: ReplicatedStateBackend): Promise<void> | undefined => {
+      const isMarked = store().version(state.prefix) !== 0
+      if (!isMarked && elsewhere() === undefined && !membership.crowded) return undefined
+      return moveToGroup(name, store(), backend).then(async (hasState) => {
+        if (hasState) used()
+        state.otherCopyError = hasState ? undefined : elsewhere
+        if (isMarked) states.review()
+        if (!hasState && membership.crowded && elsewhere() === undefined) await states.checkBeyondView(name)
+      })
+    }
+    // Before the join, or in a crowded view, the absence of another copy proves nothing.
+    const wasJoined = membership.isJoined
+    let checking: Promise<void> | undefined
+    const verify = async (backend: ReplicatedStateBackend): Promise<void> => {
+      if (!membership.isJoined && (await backend.read(state.prefix)).version === 0) await membership.whenJoined()
+      if (!wasJoined) await review(backend)
+      await (checking ??= this.#checkDistantHosts(name, group).finally(() => (checking = undefined)))
+      const error = state.otherCopyError?.()
+      if (error !== undefined) throw error
+      state.verify = undefined
+    }
+    if (!wasJoined || membership.crowded) state.verify = verify
+    return review(backend)
   }
 
   /**
-   * Rejects if a host outside a crowded view keeps the agent's state in another group. Call it once the directory has the
-   * agent, so that of two hosts that start together at least one finds the other. One host that agrees speaks for the earlier ones.
+   * Rejects if a host outside a crowded view keeps the agent's state in another group. The directory has the agent by now,
+   * so of two hosts that start together at least one finds the other. It stops at the first host with the same group,
+   * because that host has checked the earlier ones.
    */
-  async checkGroup(agent: string, group: string): Promise<void> {
-    const { membership, directory, pins, host, clock, router } = this.#components
+  async #checkDistantHosts(agent: string, group: string): Promise<void> {
+    const { membership, directory, pins, router } = this.#components
     if (!membership.crowded) return
     directory.forget(agent)
     for await (const peer of directory.find(agent)) {
       const owner = {}
       pins.set(owner, peer, true)
       try {
-        while (host.isConnected(peer) && !membership.member(peer)?.version) await sleep(clock, ADMISSION_POLL_MS)
+        await this.#admitted(peer)
         const error = this.#otherGroupError(agent, group)
         if (error !== undefined) throw error
         const instances = router.group(agent)?.targets.get(peer)?.members ?? []
@@ -103,6 +119,19 @@ export class LocalStateMonitor {
       } finally {
         pins.set(owner, peer, false)
       }
+    }
+  }
+
+  /** Resolves once the view has the entries of a pinned peer, or the peer has gone. */
+  async #admitted(peer: string): Promise<void> {
+    const { membership, host, clock } = this.#components
+    for (let waited = 0; host.isConnected(peer) && !membership.member(peer)?.version; waited += ADMISSION_POLL_MS) {
+      if (waited >= ADMISSION_TIMEOUT_MS)
+        throw new MeshError(
+          'ERR_TIMEOUT',
+          `Node ${peer} hosts the agent too, but has not entered this node's view. Retry.`
+        )
+      await sleep(clock, ADMISSION_POLL_MS)
     }
   }
 

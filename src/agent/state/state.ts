@@ -37,6 +37,8 @@ export class AgentStateStore implements AgentState {
   splitError: (() => MeshError | undefined) | undefined
   /** Returns an error while the agent has state elsewhere. */
   otherCopyError: (() => MeshError | undefined) | undefined
+  /** Set until a coordinated agent is known to have no other state. Every read and commit waits for it, and fails with it. */
+  verify: ((stateBackend: ReplicatedStateBackend) => Promise<void>) | undefined
   /** Called before a commit that writes the marker. */
   onMarked: (() => void) | undefined
 
@@ -48,10 +50,9 @@ export class AgentStateStore implements AgentState {
   /** Waits until the value is on disk, so the caller never acts on a value that a crash could undo. */
   async get(key: string): Promise<Payload | undefined> {
     this.#refuseIfElsewhere()
+    if (this.verify !== undefined && !this.stateBackend.ordered) await this.verify(this.stateBackend)
     for (;;) {
       const [value, settled] = await Promise.all([this.peek(key), this.stateBackend.settled()])
-      // The node may have joined during the read.
-      this.#refuseIfElsewhere()
       if (settled) return value
     }
   }
@@ -98,6 +99,7 @@ export class AgentStateStore implements AgentState {
     storeKey: string,
     stateBackend: ReplicatedStateBackend
   ): Promise<{ value: Payload | undefined; version: number }> {
+    if (this.verify !== undefined) await this.verify(stateBackend)
     const { value, version } = await stateBackend.read(storeKey)
     return { value: value && decoded(value), version }
   }
@@ -106,6 +108,7 @@ export class AgentStateStore implements AgentState {
   async list(
     stateBackend: ReplicatedStateBackend
   ): Promise<{ version: number; values: { storeKey: string; key: string; value: Payload; version: number }[] }> {
+    if (this.verify !== undefined) await this.verify(stateBackend)
     const values = []
     let keys = 0
     for (const [storeKey, { value, version }] of await stateBackend.list(this.prefix)) {
@@ -113,6 +116,12 @@ export class AgentStateStore implements AgentState {
       else values.push({ storeKey, key: storeKey.slice(this.prefix.length), value: decoded(value!), version })
     }
     return { version: keys, values }
+  }
+
+  /** Like `StateBackend.store`. */
+  store(stateBackend: StateBackend, ...commit: Parameters<LocalStateBackend['store']>): Promise<void> {
+    if (this.verify === undefined || stateBackend.ordered) return stateBackend.store(...commit)
+    return this.verify(stateBackend).then(() => stateBackend.store(...commit))
   }
 
   /** Returns the storage key. Throws `ERR_CONFIG` if `key` is invalid. */

@@ -70,7 +70,7 @@ export class Transaction implements AgentState {
 
   /** May throw synchronously; see the backend's `store`. */
   commit(changes: readonly StateChange[], inbound: Committed | undefined): Promise<void> {
-    return this.#stateBackend.store(this.#reads, this.#encode(changes), inbound)
+    return this.#space.store(this.#stateBackend, this.#reads, this.#encode(changes), inbound)
   }
 
   #encode(changes: readonly StateChange[]): Change[] {
@@ -84,7 +84,8 @@ export class Transaction implements AgentState {
     const reads = new Map(this.#reads)
     this.reset()
     const write = (record: Change[]): Promise<void> => {
-      const store = (stateBackend = own): Promise<void> => stateBackend.store(reads, [...encoded, ...record], NOTHING)
+      const store = (stateBackend = own): Promise<void> =>
+        this.#space.store(stateBackend, reads, [...encoded, ...record], NOTHING)
       return guard === undefined ? store() : guard(store)
     }
     return job.commitWith(write, this.#space.stateBackend.coordinator, result)
