@@ -21,7 +21,7 @@ import type { DirectoryInit } from './types.ts'
 
 type Answer = Extract<BacklogMessage, { kind: 'answer' }>
 
-/** No backlog outlasts a round of announcements, so a list from before then is of no use. */
+/** After one round of announcements, every backlog from before the join has ended. */
 const INHERIT_FOR_MS = PROVIDER_LIFETIME / 2
 /** The first delay before a node asks again for a list. */
 export const RETRY_MS = 500
@@ -68,7 +68,7 @@ export class Backlogs implements LinkHandler {
     const contacts = membership.contacts()
     const whole = contacts.filter((peer) => hasWholeView(membership.member(peer)))
     const peers = whole.length > 0 ? whole : contacts
-    // Nodes that have yet to inherit may be each other's first contacts, so each attempt begins at another one.
+    // Nodes that have no list yet may be each other's first contacts, so each attempt begins at another one.
     const first = this.#failures % peers.length
     const lists = [...peers.slice(first), ...peers.slice(0, first)]
       .slice(0, ASKED_PEERS)
@@ -126,7 +126,7 @@ export class Backlogs implements LinkHandler {
     this.#calls.fail(link, () => new MeshError('ERR_LINK_CLOSED', 'The link closed before the node answered.'))
   }
 
-  /** A founder has nothing to inherit, because the hosts that join it announce before they are ready. */
+  /** Fetches the initial list of hosts. A founder needs none, because the hosts that join it announce before they are ready. */
   async #inherit(): Promise<void> {
     const { membership, clock } = this.#c
     await membership.whenJoined({ timeout: Number.POSITIVE_INFINITY })

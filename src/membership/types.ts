@@ -41,7 +41,7 @@ export interface Membership {
    * It reads the clock, because it is false from the first moment after a sleep.
    */
   readonly isJoined: boolean
-  /** The node has once joined without a peer that had joined before it. */
+  /** True if this node has ever founded the mesh. */
   readonly isFounder: boolean
   /** Rises each time that the node joins. What it learned before then may be outdated. */
   readonly joins: number

@@ -156,8 +156,11 @@ describe('a view that cannot hold the mesh', () => {
   })
 
   it('does not delay the registrations of a whole host while every small view has a whole neighbour', async () => {
-    mesh = await createMesh({ nodes: [...Array(6).fill({}), { limits: { members: 2 } }], ready: false })
-    await mesh.advance(15_000)
+    mesh = await createMesh({
+      nodes: [...Array(6).fill({}), ...Array(3).fill({ limits: { members: 2 } })],
+      ready: false
+    })
+    await mesh.advance(30_000)
     const host = mesh.nodes.slice(0, 6).find((node) => !knows(mesh.nodes[6]!, node))!
     const startedAt = mesh.now
     await hostMany(host, 200)
@@ -172,8 +175,21 @@ describe('a view that cannot hold the mesh', () => {
     const node = mesh.nodes[j]!
     const group = await node.consensus('own', { voters: [node.peerId] })
     const refusal = { code: 'ERR_CONFIG', message: /same coordinated or placed option/ }
-    await assert.rejects(node.agent('ledger', { ...handlers, coordinated: { group } }), refusal)
+    const other = await node.agent('ledger', { ...handlers, coordinated: { group } })
+    await assert.rejects(other.state.get('total'), refusal)
+    await other.close()
     assert.equal(await (await node.agent('ledger', handlers)).state.get('total'), undefined)
+  })
+
+  it('rejects the registration of a coordinated agent if the node stops during its lookup', async () => {
+    ;[mesh, i, j] = await strangers({ disks: true, controlPlane: { voters: [0] } })
+    const ledger = await mesh.nodes[i]!.agent('ledger', { coordinated: true })
+    ledger.handle('set', (_, ctx) => ctx.commit([{ type: 'put', key: 'total', value: 1 }]))
+    await ledger.request('ledger', null, { type: 'set' })
+    mesh.partition([i], [j])
+    const rejected = assert.rejects(mesh.nodes[j]!.agent('ledger', { coordinated: true }), { code: 'ERR_STOPPED' })
+    await mesh.advance(2_000)
+    await Promise.all([mesh.nodes[j]!.stop(), rejected])
   })
 
   it('finds an agent although the clocks are days apart', async () => {

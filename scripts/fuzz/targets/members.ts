@@ -48,7 +48,7 @@ const claims: readonly OverlayMessage[] = [
     items: [{ peer, incarnation, refutation, state: 'alive', expires, version }]
   },
   { kind: 'buckets', hashes: Array.from({ length: 256 }, (_, i) => i * 2 ** 24) },
-  { kind: 'heartbeat', hash: 2 ** 40, next: 2_500 },
+  { kind: 'heartbeat', hash: 2 ** 40, next: 2_500, isStranded: true },
   {
     kind: 'delta',
     last: true,

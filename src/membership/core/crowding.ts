@@ -32,6 +32,7 @@ export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
     setCrowding(view, 'crowded')
   } else if (view.partial ? steady - view.fullAt >= options.retention : hasManySmallViews(view))
     setCrowding(view, live === sources.length ? 'none' : 'easing')
+  view.isStranded = view.partial && sources.length > 0 && sources.every(({ isFull }) => isFull)
   const isDhtOnly = view.partial && !sources.some(({ peer, isFull }) => !isFull && hasWholeView(known.get(peer)))
   if (isDhtOnly !== view.own.entries.has(DHT_ONLY_KEY)) announce(view, DHT_ONLY_KEY, isDhtOnly || undefined)
   if (view.isFull === (room === 0)) return
@@ -40,12 +41,19 @@ export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
   if (room > 0) for (const contact of sources) askFor(view, contact, false)
 }
 
+/** A stranded contact outranks other members, but it sends its record again only in answer to a digest. */
+export function onStranded(view: MembershipView, contact: Contact, isStranded: boolean): void {
+  const isNews = isStranded && !contact.isStranded
+  contact.isStranded = isStranded
+  if (isNews && !view.isStranded && !view.known.has(contact.peer)) askFor(view, contact, false)
+}
+
 /** A minimal client has no overlay and no view. */
 export function hasWholeView(member: Pick<Member, 'entries'> | undefined): boolean {
   return member?.entries.has(OVERLAY_KEY) === true && !member.entries.has(NEED_KEY)
 }
 
-/** A lookup learns of a host that is still announcing from a whole view. That takes a whole view on both sides. */
+/** True if this view is crowded, or a member has announced that it finds new names only in the DHT. */
 export function needsAnnouncements({ partial, crowdedMembers }: MembershipView): boolean {
   return partial || crowdedMembers.values().some(({ entries }) => entries.has(DHT_ONLY_KEY))
 }

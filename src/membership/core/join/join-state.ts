@@ -38,7 +38,7 @@ const MAX_FORMER_PEERS = MAX_TRACKED_PEERS
  */
 export class JoinState {
   isJoined = false
-  /** The node has once joined without a peer that had joined before it. */
+  /** True if this node has ever founded the mesh. */
   isFounder = false
   readonly #bootstrap: BootstrapList
   readonly #view: MembershipView

@@ -71,6 +71,8 @@ export class MembershipView {
   partial = false
   /** The view had no room at its last review. */
   isFull = false
+  /** The view is crowded, and those of all its contacts are full. */
+  isStranded = false
   /** When the view, or those of all its contacts, were last full, in steady ms. */
   fullAt = Number.NEGATIVE_INFINITY
   /** The live members of which an entry has not fitted. */
@@ -291,15 +293,25 @@ export class MembershipView {
   }
 
   /**
-   * Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. Two kinds
-   * go before other connected members. A contact with a full view may have no other node to pass it on, and the eviction of a
-   * member in doubt would hide its death.
+   * Ranks the members, from the highest:
+   *
+   * 1. Pinned members.
+   * 2. Stranded contacts, whose changes no view with room receives, and members in doubt, whose eviction would hide their death.
+   * 3. Contacts whose views have room, because they can answer for the whole mesh.
+   * 4. Other contacts.
+   *
+   * Within a rank, members of the same zone go first, and then those of the same region.
    */
   #closeness(peer: string, { record }: SignedRecord): number {
     const contact = this.contacts.get(peer)
-    const isNeeded = contact?.isFull === true || (this.doubted.size > 0 && this.doubted.has(this.known.get(peer)!))
-    const tie = isNeeded ? 8 : contact === undefined ? 0 : 4
-    return (this.pinned.has(peer) ? 16 : 0) + tie - tierOf(this.own.record, record)
+    const isDoubted = this.doubted.size > 0 && this.doubted.has(this.known.get(peer)!)
+    const ranks = [
+      contact !== undefined,
+      contact?.synced && !contact.isFull,
+      contact?.isStranded || isDoubted,
+      this.pinned.has(peer)
+    ]
+    return 4 * ranks.lastIndexOf(true) - tierOf(this.own.record, record)
   }
 }
 
