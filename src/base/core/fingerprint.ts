@@ -1,7 +1,9 @@
 /**
- * Order-independent set fingerprints. A set's fingerprint is the sum of its members', so it can be updated
+ * Order-independent set fingerprints. A set's fingerprint is the sum of its members' summands, so it can be updated
  * incrementally.
  */
+
+import { mix } from './hash.ts'
 
 /** 52 bits, so that the sum of two is exact. */
 const FINGERPRINTS = 2 ** 52
@@ -17,6 +19,16 @@ export function fingerprint(text: string): number {
     high = Math.imul(high ^ text.charCodeAt(i), 0x01000193) ^ (low >>> 15)
   }
   return (high >>> 6) * 2 ** 26 + (low >>> 6)
+}
+
+/**
+ * The hash of a member of a set. FNV-1a is almost linear in the last character, so without the mixing, the changes of two
+ * versions or counters could cancel out in a sum, and two different sets would never be reconciled.
+ */
+export function summand(text: string): number {
+  const hash = fingerprint(text)
+  const high = mix(Math.floor(hash / 2 ** 32) ^ mix(hash))
+  return (high >>> 12) * 2 ** 32 + mix(hash ^ high)
 }
 
 export function withMember(sum: number, member: number): number {

@@ -29,7 +29,7 @@ export function affinity(key: number, member: number): number {
 }
 
 /** The finalizer of MurmurHash3: every input bit affects every output bit. */
-function mix(hash: number): number {
+export function mix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

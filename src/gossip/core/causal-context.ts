@@ -3,7 +3,7 @@
 import { BUCKETS, MAX_NAMED_WRITERS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
 import type { Dot, MapDigest, Seen } from '../../../protocols/gossip/messages.ts'
 import { RangeSet } from '../../base/core/collections/range-set.ts'
-import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
+import { fingerprint, summand, withMember, withoutMember } from '../../base/core/fingerprint.ts'
 import { SeenWrites } from './seen-writes.ts'
 
 type ContextDigest = Pick<MapDigest, 'floor' | 'seen' | 'rest'>
@@ -158,7 +158,7 @@ export class CausalContext {
   }
 
   get sum(): number {
-    return this.#sumsWithout([]).reduce(withMember, fingerprint(`${this.floor}`))
+    return this.#sumsWithout([]).reduce(withMember, summand(`${this.floor}`))
   }
 
   digest(isDetailed: boolean): ContextDigest {
@@ -234,7 +234,7 @@ export class CausalContext {
   /** The fingerprint of each bucket without the given rows. */
   #sumsWithout(rows: Iterable<Row>): number[] {
     for (const row of this.#stale) {
-      const sum = withMember(fingerprint(`${row.writer} ${row.seen.bounds}`), row.liveSum)
+      const sum = withMember(summand(`${row.writer} ${row.seen.bounds}`), row.liveSum)
       this.#sums[row.bucket] = withMember(withoutMember(this.#sums[row.bucket]!, row.sum), sum)
       row.sum = sum
     }

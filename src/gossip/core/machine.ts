@@ -1,7 +1,7 @@
 /** State machine that repairs the rumour broadcast with rounds of anti-entropy. */
 
 import type { Digest, Eviction, Packet, RumourMessage, SealedPacket } from '../../../protocols/gossip/messages.ts'
-import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
+import { summand, withMember } from '../../base/core/fingerprint.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import { pick } from '../../base/core/pick.ts'
 import { EvictedTopics } from './evicted-topics.ts'
@@ -179,7 +179,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
 
   #sum(): number {
     return this.#evictions().reduce(
-      (sum, eviction) => withMember(sum, fingerprint(eviction.join(' '))),
+      (sum, eviction) => withMember(sum, summand(eviction.join(' '))),
       this.#rumours.sum(this.#now)
     )
   }

@@ -8,7 +8,7 @@ import {
   MAX_SIBLINGS
 } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapCensus, MapChange, MapDigest } from '../../../protocols/gossip/messages.ts'
-import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
+import { fingerprint, summand, withMember, withoutMember } from '../../base/core/fingerprint.ts'
 import { CausalContext, generationOf, rangesOf } from './causal-context.ts'
 import { LastWriterWins } from './last-writer-wins.ts'
 
@@ -264,7 +264,7 @@ function bucketOf(key: string): number {
 }
 
 function fingerprintOf({ writer, number }: Dot): number {
-  return fingerprint(`${writer} ${number}`)
+  return summand(`${writer} ${number}`)
 }
 
 /** The later write wins. Ties are broken by writer and number, so all replicas agree. */

@@ -3,7 +3,7 @@
 import { MAX_LIVES, MAX_RANGES } from '../../../protocols/gossip/constants.ts'
 import type { Digest, LifeDigest, Packet, Relayed, SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { RangeSet } from '../../base/core/collections/range-set.ts'
-import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
+import { summand, withMember } from '../../base/core/fingerprint.ts'
 
 /** An unexpired packet. */
 export interface LiveRumour {
@@ -163,7 +163,7 @@ export class RumourStore {
   sum(now: number): number {
     let sum = 0
     for (const { origin, life, heard } of this.#compared(now)) {
-      sum = withMember(sum, fingerprint(`${origin} ${life} ${heard.bounds}`))
+      sum = withMember(sum, summand(`${origin} ${life} ${heard.bounds}`))
     }
     return sum
   }

@@ -1,7 +1,7 @@
 /** The other members by peer ID and by bucket, with the hashes by which two views are compared. */
 
 import { BUCKETS } from '../../../../protocols/overlay/constants.ts'
-import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
+import { summand, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
 import { rankOf } from './claim.ts'
 import type { MemberEntry } from './member-entry.ts'
 
@@ -70,5 +70,5 @@ export class MemberTable extends Map<string, MemberEntry> {
 }
 
 function hashOf({ peer, incarnation, listedExpiry, refutation, state, version }: MemberEntry): number {
-  return fingerprint(`${peer} ${incarnation} ${listedExpiry} ${refutation} ${rankOf(state)} ${version}`)
+  return summand(`${peer} ${incarnation} ${listedExpiry} ${refutation} ${rankOf(state)} ${version}`)
 }

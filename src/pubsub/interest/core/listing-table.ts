@@ -3,7 +3,7 @@
 import { LISTING_BUCKETS, MAX_LISTED_PATTERNS } from '../../../../protocols/subscriber-listings/constants.ts'
 import type { ListingId, SignedListing } from '../../../../protocols/subscriber-listings/messages.ts'
 import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
-import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
+import { fingerprint, summand, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
 
 /** About 30,000 nodes with a few patterns each. */
 const MAX_BYTES = 16 * 2 ** 20
@@ -61,7 +61,7 @@ export class ListingTable {
   #count(listing: SignedListing, combine: (sum: number, member: number) => number, sign: 1 | -1): void {
     const { peer, incarnation, version } = listing
     const bucket = bucketOf(peer)
-    this.summary[bucket] = combine(this.summary[bucket]!, fingerprint(`${peer} ${incarnation} ${version}`))
+    this.summary[bucket] = combine(this.summary[bucket]!, summand(`${peer} ${incarnation} ${version}`))
     this.#bytes += sign * sizeOf(listing)
     this.generation++
   }

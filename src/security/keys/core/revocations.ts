@@ -2,7 +2,7 @@
 
 import { ID_PREFIX_LENGTH, REVOCATION_MS } from '../../../../protocols/keys/constants.ts'
 import type { Revocation } from '../../../../protocols/keys/messages.ts'
-import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
+import { summand, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
 
 /** Stops one issuer from filling the list. A host with more keys to revoke should revoke itself. */
 const MAX_PER_ISSUER = 256
@@ -134,5 +134,5 @@ function outlasts(a: Revocation, b: Revocation): boolean {
 }
 
 function revocationFingerprint({ issuer, peer, key, at, until }: Revocation): number {
-  return fingerprint(`${issuer} ${subjectOf(peer, key)} ${at} ${until}`)
+  return summand(`${issuer} ${subjectOf(peer, key)} ${at} ${until}`)
 }
