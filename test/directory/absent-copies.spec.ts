@@ -23,7 +23,8 @@ describe('a stored copy that few views have held', () => {
     const nodes = Array(14).fill({ limits: { members }, overlay: { type: 'hyparview', activeView: 3 } })
     mesh = await createMesh({ nodes, disks: true, ready: false, controlPlane: { voters } })
     for (const late of [HOLDER, NEWCOMER]) mesh.crash(late)
-    await mesh.advance(10_000)
+    // A newcomer outranks the contacts that have yet to report that they are stranded.
+    await mesh.advance(30_000)
     const ids = OTHERS.map((i) => String(mesh.nodes[i]!.peerId))
     mesh.partition([HOLDER], OTHERS.toSpliced(ids.indexOf(ids.toSorted().at(-1)!), 1))
     const holder = await mesh.restart(HOLDER)
