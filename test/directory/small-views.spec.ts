@@ -144,6 +144,25 @@ describe('a view that cannot hold the mesh', () => {
     await assertFinds(device!, 59)
   })
 
+  it('finishes the calls and keeps the subscriptions of a connected member that it evicts', async () => {
+    await behindDevice(1)
+    mesh.crash(6)
+    await mesh.advance(30_000)
+    const device = mesh.nodes[0]!
+    const member = mesh.nodes.find((node) => knows(device, node))!
+    const worker = await member.agent('worker', { handle: { wait: () => mesh.sleep(20_000).then(() => 'done') } })
+    const caller = await device.agent('caller')
+    const subscription = caller.subscribe('news')
+    await subscription.ready
+    const reply = caller.request('worker', null, { type: 'wait', timeout: 30_000 })
+    await mesh.restart(6)
+    await mesh.advance(15_000)
+    assert.ok(!knows(device, member))
+    await worker.publish('news', 1)
+    assert.equal((await reply).data, 'done')
+    assert.equal((await subscription[Symbol.asyncIterator]().next()).value.data, 1)
+  })
+
   it('lets a whole node call an agent that no view has passed on', async () => {
     const host = (await behindDevice(2)).find((device) => !knows(mesh.nodes[0]!, device))!
     await hostMany(host, 1)
