@@ -23,7 +23,7 @@ type Answer = Extract<BacklogMessage, { kind: 'answer' }>
 
 /** After one round of announcements, every backlog from before the join has ended. */
 const INHERIT_FOR_MS = PROVIDER_LIFETIME / 2
-/** The first delay before a node asks again for a list. */
+/** The delay before a lookup is repeated, and the first delay before a joining node asks again for a list. */
 export const RETRY_MS = 500
 const MAX_RETRY_MS = 8_000
 const ANSWER_TIMEOUT_MS = 5_000
@@ -44,6 +44,7 @@ export class Backlogs implements LinkHandler {
   /** The addresses of hosts that the view may lack. A host stays until it denies a backlog or cannot be dialled. */
   readonly #remembered = new BoundedMap<string, readonly string[]>(MAX_TRACKED_PEERS)
   #hasInherited = false
+  /** The requests for a list that have failed. It selects the peers to ask next. */
   #failures = 0
   #pruning: Promise<unknown> | undefined
 

@@ -266,7 +266,8 @@ export class OverlayDriver {
     else this.#census.set(event.member)
     if (event.kind === 'member-down') {
       const { peer } = event.member.record
-      // A full view may evict a neighbour that is still connected. It would not learn that it had been dropped, and would miss broadcasts.
+      // A full view may evict a neighbour that is still connected. If the overlay dropped it too, the neighbour would not
+      // be told, and would miss broadcasts.
       if (event.reason === 'evicted' && this.#components.host.isConnected(peer)) return
       this.#neighbours.handle({ kind: 'unreachable', peer })
       if (event.reason !== 'dead') return

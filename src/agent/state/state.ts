@@ -118,7 +118,7 @@ export class AgentStateStore implements AgentState {
     return { version: keys, values }
   }
 
-  /** Like `StateBackend.store`. */
+  /** Commits through `stateBackend`, once `verify` has passed. */
   store(stateBackend: StateBackend, ...commit: Parameters<LocalStateBackend['store']>): Promise<void> {
     if (this.verify === undefined || stateBackend.ordered) return stateBackend.store(...commit)
     return this.verify(stateBackend).then(() => stateBackend.store(...commit))

@@ -48,7 +48,7 @@ export function onStranded(view: MembershipView, contact: Contact, isStranded: b
   if (isNews && !view.isStranded && !view.known.has(contact.peer)) askFor(view, contact, false)
 }
 
-/** A minimal client has no overlay and no view. */
+/** Whether the member's view is not crowded. A minimal client announces no overlay, and has no view at all. */
 export function hasWholeView(member: Pick<Member, 'entries'> | undefined): boolean {
   return member?.entries.has(OVERLAY_KEY) === true && !member.entries.has(NEED_KEY)
 }
