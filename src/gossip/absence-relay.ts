@@ -1,4 +1,4 @@
-/** Passes the records of absent stored copies to neighbours whose views are crowded. */
+/** Passes the records of stored copies to neighbours whose views are crowded. */
 
 import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -11,7 +11,7 @@ import type { Link } from '../links/types.ts'
 import type { HolderRecord } from '../membership/stored-copies.ts'
 import type { GossipComponents } from './types.ts'
 
-type Components = Pick<GossipComponents, 'host' | 'membership' | 'copies' | 'links' | 'clock' | 'neighbours'>
+type Components = Pick<GossipComponents, 'membership' | 'copies' | 'links' | 'clock' | 'neighbours'>
 
 /** What one neighbour has been sent. `since` is in monotonic ms. */
 interface Recipient {
@@ -67,20 +67,19 @@ export class AbsenceRelay {
   }
 
   #round(): void {
-    const { membership, neighbours, host } = this.#c
-    // A node that has just joined may have no place in the overlay yet.
-    const peers = neighbours().length > 0 ? neighbours() : host.connected()
-    const crowded = peers.filter((peer) => membership.member(peer)?.entries.has(NEED_KEY) ?? true)
-    this.#recipients = new Map(crowded.map((peer) => [peer, this.#update(peer)]))
+    const { membership, neighbours, copies } = this.#c
+    const crowded = neighbours().filter((peer) => membership.member(peer)?.entries.has(NEED_KEY) ?? true)
+    const relayed = crowded.length > 0 ? [...copies.relayed()] : []
+    this.#recipients = new Map(crowded.map((peer) => [peer, this.#update(peer, relayed)]))
   }
 
-  #update(peer: string): Recipient {
-    const { membership, copies, links, clock } = this.#c
+  #update(peer: string, relayed: readonly HolderRecord[]): Recipient {
+    const { membership, links, clock } = this.#c
     const known = this.#recipients.get(peer)
     // Frames may have been lost with an earlier connection, or the peer may have restarted.
     const isCurrent = known !== undefined && clock.monotonic() - known.since <= membership.connectedFor(peer)
     const recipient: Recipient = isCurrent ? known : { since: clock.monotonic(), sent: new WeakSet() }
-    const news = [...copies.relayed().filter(([, holder]) => !recipient.sent.has(holder))]
+    const news = relayed.filter(([, holder]) => !recipient.sent.has(holder))
     try {
       while (news.length > 0) {
         const records = news.splice(-MAX_ABSENT_COPIES)

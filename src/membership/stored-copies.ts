@@ -16,7 +16,7 @@ import {
 } from '../../protocols/overlay/stored-copies.ts'
 import type { Clock } from '../base/ports.ts'
 import { isAnnouncer } from './announcers.ts'
-import type { Member, MembershipEvent } from './core/types.ts'
+import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
 import type { Membership } from './types.ts'
 
 /** Enough for all items of two nodes. Beyond it, the oldest item's records go. */
@@ -40,7 +40,8 @@ export class StoredCopies {
   readonly #membership: Membership
   readonly #clock: Pick<Clock, 'now'>
   readonly #own = new Map<string, StoredEntry>()
-  readonly #ownRecords = new WeakMap<StoredEntry, CopyHolder>()
+  /** The latest relayed record of each live copy, by the object that announces it. */
+  readonly #liveRecords = new WeakMap<object, CopyHolder>()
   /** The lists are not empty, and have the newest copy first. A map has several records if its copies may have diverged. */
   readonly #absent = new Map<string, readonly CopyHolder[]>()
   readonly #announced = new Map<string, readonly CopyHolder[]>()
@@ -116,19 +117,34 @@ export class StoredCopies {
   }
 
   /**
-   * The records of absent nodes, and of this node's own summarised copies, because no view may hold this node when it fails.
-   * An unchanged record keeps its holder object.
+   * The records of absent nodes, and of the summarised copies that few views may hold when their node fails: this node's
+   * own, and those in a crowded view. An unchanged record keeps its holder object.
    */
   *relayed(): Generator<HolderRecord> {
     for (const item of this.#absent.keys()) for (const holder of this.#unexpired(item)) yield [item, holder]
-    const { peer, name } = this.#membership.self
-    const asOf = Math.floor(this.#clock.now())
-    for (const [item, entry] of this.#own) {
-      if (entry.summary === undefined) continue
-      if (asOf - (this.#ownRecords.get(entry)?.asOf ?? -RENEWAL_MS) >= RENEWAL_MS)
-        this.#ownRecords.set(entry, { peer, name, until: asOf + MAX_ABSENCE_MS, asOf, summary: entry.summary })
-      yield [item, this.#ownRecords.get(entry)!]
+    for (const [item, entry] of this.#own) yield* this.#liveRecord(item, this.#membership.self, entry, entry)
+    if (this.#membership.crowded) for (const member of this.#membership.members()) yield* this.#liveRecordsOf(member)
+  }
+
+  *#liveRecordsOf({ record, entries }: Member): Generator<HolderRecord> {
+    for (const entry of entries.values()) {
+      if (entry.key.startsWith(STORED_PREFIX))
+        yield* this.#liveRecord(entry.key.slice(STORED_PREFIX.length), record, entry, readStoredEntry(entry.value))
     }
+  }
+
+  /** Many nodes may relay one copy. Its time is rounded, so that their records are equal and spread only once. */
+  *#liveRecord(
+    item: string,
+    { peer, name }: MemberRecord,
+    source: object,
+    entry: StoredEntry | undefined
+  ): Generator<HolderRecord> {
+    if (entry?.summary === undefined) return
+    const asOf = Math.floor(this.#clock.now() / RENEWAL_MS) * RENEWAL_MS
+    if (this.#liveRecords.get(source)?.asOf !== asOf)
+      this.#liveRecords.set(source, { peer, name, until: asOf + MAX_ABSENCE_MS, asOf, summary: entry.summary })
+    yield [item, this.#liveRecords.get(source)!]
   }
 
   /** Adopts a record that a peer has passed on. It evicts none, because the peers would keep sending evicted ones back. */
@@ -180,11 +196,12 @@ export class StoredCopies {
         const news = readAbsentEntry(value)?.filter((holder) => this.#remember(item, holder)) ?? []
         if (news.length > 0 && isAnnouncer(this.#membership)) this.#announce(item)
       } else this.#forget(key, (absent) => isBack(event.member, key, absent))
-    } else if (event.kind === 'member-down' || event.kind === 'member-up') {
-      if (event.kind === 'member-down' && event.reason !== 'evicted')
-        for (const [item, holder] of this.#heldBy(event.member)) this.#remember(item, holder)
+    } else if (event.kind === 'member-down') {
+      // This node has declined the relayed records of an evicted member, and its neighbours do not send them again.
+      if (event.reason === 'evicted') for (const record of this.#liveRecordsOf(event.member)) this.adopt(...record)
+      else for (const record of this.#heldBy(event.member)) this.#remember(...record)
       this.#review()
-    }
+    } else if (event.kind === 'member-up') this.#review()
   }
 
   #onStored(member: Member, item: string): void {

@@ -21,14 +21,18 @@ describe('a stored copy that few views have held', () => {
   /** The holder joins twelve nodes whose views are full. It reaches only the highest PeerId, which announces no absent copies. */
   async function joinedHolder(members: number, voters: number[] = []): Promise<Node> {
     const nodes = Array(14).fill({ limits: { members }, overlay: { type: 'hyparview', activeView: 3 } })
+    // A view of one member prefers a peer of its own region, once that peer has sent its record.
+    if (members === 1) nodes.fill({ ...nodes[0], region: 'home' }, 0, HOLDER)
     mesh = await createMesh({ nodes, disks: true, ready: false, controlPlane: { voters } })
     for (const late of [HOLDER, NEWCOMER]) mesh.crash(late)
-    // A newcomer outranks the contacts that have yet to report that they are stranded.
     await mesh.advance(30_000)
     const ids = OTHERS.map((i) => String(mesh.nodes[i]!.peerId))
     mesh.partition([HOLDER], OTHERS.toSpliced(ids.indexOf(ids.toSorted().at(-1)!), 1))
     const holder = await mesh.restart(HOLDER)
     await mesh.advance(5_000)
+    if (members > 1) return holder
+    for (const witness of witnesses()) await mesh.restart(witness)
+    await mesh.advance(30_000)
     return holder
   }
 
@@ -62,6 +66,20 @@ describe('a stored copy that few views have held', () => {
       assert.equal(map.get('model'), 'small')
     })
   }
+
+  it('is remembered although the only node that had its holder in view has lost its disk [slow]', async () => {
+    const { gossip } = await joinedHolder(10)
+    gossip.map('flags').set('model', 'small')
+    await gossip.map('flags').flush()
+    await mesh.advance(5_000)
+    const [witness, ...others] = witnesses()
+    assert.deepEqual(others, [])
+    mesh.crash(HOLDER)
+    mesh.restore(witness!, new Map())
+    await mesh.restart(witness!)
+    const map = (await newcomerAfterAnHour()).gossip.map('flags')
+    await assert.rejects(map.ready, { code: 'ERR_TIMEOUT', message: /"node-12"/ })
+  })
 
   it('keeps a coordinated agent from starting with empty state [slow]', async () => {
     const holder = await joinedHolder(10, [0])
