@@ -5,7 +5,7 @@ import { Kind as Causality } from '../protocols/causality/constants.ts'
 import { ANNOUNCEMENT_KEY, SEEN_KEY } from '../protocols/consensus/announcement.ts'
 import { Kind as Consensus } from '../protocols/consensus/constants.ts'
 import { Content, ENTRY as DATAGRAM, Kind as Datagram } from '../protocols/datagram/constants.ts'
-import { BACKLOG_KEY, DHT_ONLY_KEY, NEED_KEY } from '../protocols/directory/constants.ts'
+import { BACKLOG_KEY, NEED_KEY } from '../protocols/directory/constants.ts'
 import { Kind as Backlogs } from '../protocols/directory/inquiry.ts'
 import { DIGEST_KEY } from '../protocols/discovery/constants.ts'
 import { formatId } from '../protocols/envelope/message/id.ts'
@@ -95,7 +95,6 @@ describe('the documents', () => {
       candidateKey('<name>'),
       ORPHANS_KEY,
       NEED_KEY,
-      DHT_ONLY_KEY,
       BACKLOG_KEY,
       OVERLAY_KEY,
       'load',

@@ -12,8 +12,6 @@ export const HOST_SIGNATURE_DOMAIN = 'phoenix-host-record:1:'
 
 /** Membership entry of a node whose view is partial and which therefore needs the DHT. */
 export const NEED_KEY = 'directory'
-/** Membership entry of a crowded node that is connected to no whole view, and so learns of no new backlog. */
-export const DHT_ONLY_KEY = 'directory-only'
 /** Membership entry of a host with a name that is not in the DHT. */
 export const BACKLOG_KEY = 'directory-backlog'
 

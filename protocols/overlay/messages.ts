@@ -131,9 +131,7 @@ export const FRAMES = {
   heartbeat: f.struct({
     hash: f.count,
     /** The time until the next heartbeat, in ms. */
-    next: f.count,
-    /** The sender's view is crowded and those of all its peers are full, so they must hold it to forward its changes. */
-    isStranded: f.flag
+    next: f.count
   }),
   delta: DELTA_FRAME,
   /** Acknowledges the receiver's own changes up to a version. */

@@ -15,7 +15,7 @@ import { sleep } from '../base/deadline.ts'
 import { Limiter } from '../base/limiter.ts'
 import { PendingCalls } from '../links/pending-calls.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
-import { hasWholeView } from '../membership/core/crowding.ts'
+import { Anchor, type Reply } from './anchor.ts'
 import type { DirectoryAnnouncer } from './announcer.ts'
 import type { DirectoryInit } from './types.ts'
 
@@ -27,31 +27,30 @@ const INHERIT_FOR_MS = PROVIDER_LIFETIME / 2
 export const RETRY_MS = 500
 const MAX_RETRY_MS = 8_000
 const ANSWER_TIMEOUT_MS = 5_000
-const ASKED_PEERS = 3
 const MAX_CONCURRENT_HOSTS = 16
 
 /**
  * A host has a backlog while one of its names is not in the DHT, and says so in a membership entry. A whole view shows
- * all such hosts. A node whose view fills up remembers those that it evicts, and a node that joins with a crowded view
- * inherits them from a member. The list therefore survives when no view is whole any more.
+ * all such hosts, so a crowded node asks its anchor. A node whose view fills up remembers those that it evicts, and a node
+ * without an anchor inherits them from a neighbour. The list therefore survives when no view is whole any more.
  */
 export class Backlogs implements LinkHandler {
   readonly protocol = BACKLOGS
   readonly lanes = ['normal'] as const
+  readonly anchor: Anchor
   readonly #c: DirectoryInit
   readonly #own: Pick<DirectoryAnnouncer, 'provides' | 'hasBacklog' | 'isStopped'>
   readonly #calls: PendingCalls<Link, Answer>
   /** The addresses of hosts that the view may lack. A host stays until it denies a backlog or cannot be dialled. */
   readonly #remembered = new BoundedMap<string, readonly string[]>(MAX_TRACKED_PEERS)
   #hasInherited = false
-  /** The requests for a list that have failed. It selects the peers to ask next. */
-  #failures = 0
   #pruning: Promise<unknown> | undefined
 
   constructor(components: DirectoryInit, own: DirectoryAnnouncer) {
     this.#c = components
     this.#own = own
     this.#calls = new PendingCalls(components.clock)
+    this.anchor = new Anchor(components, (peer, wantsList) => this.#inquire(peer, wantsList))
     components.links.register(this)
     components.membership.subscribe((event) => {
       const { record, entries } = event.member
@@ -62,26 +61,19 @@ export class Backlogs implements LinkHandler {
     this.#inherit().catch(() => {})
   }
 
-  /** Learns the hosts with a backlog from a connected peer. Returns false if there are too many, or no peer knows. */
+  /** Learns the hosts with a backlog. Returns false if there are too many, or if a node that may know more has not answered. */
   async refresh(): Promise<boolean> {
-    const { membership, host } = this.#c
-    if (!membership.crowded) return true
-    const contacts = membership.contacts()
-    const whole = contacts.filter((peer) => hasWholeView(membership.member(peer)))
-    const peers = whole.length > 0 ? whole : contacts
-    // Nodes that have no list yet may be each other's first contacts, so each attempt begins at another one.
-    const first = this.#failures % peers.length
-    const lists = [...peers.slice(first), ...peers.slice(0, first)]
-      .slice(0, ASKED_PEERS)
-      .map(async (peer) => (await this.#call(peer, undefined)).hosts ?? Promise.reject())
-    const hosts = await Promise.any(lists).catch(() => undefined)
-    if (hosts === undefined || hosts.length === MAX_HOSTS) {
-      this.#failures++
-      return false
-    }
-    for (const [peer, addresses] of hosts) if (peer !== host.peer) this.#remembered.set(peer, addresses)
-    this.#hasInherited = true
-    return true
+    const isListed = !this.#c.membership.crowded || (await this.anchor.consult(true))
+    this.#hasInherited ||= isListed && this.#c.membership.isJoined
+    return isListed
+  }
+
+  async #inquire(peer: string, wantsList: boolean): Promise<Reply> {
+    const { hosts, referrals } = await this.#call(peer, wantsList ? undefined : '')
+    const isListed = hosts !== undefined && hosts.length < MAX_HOSTS
+    for (const [host, addresses] of isListed ? hosts : [])
+      if (host !== this.#c.host.peer) this.#remembered.set(host, addresses)
+    return { referrals, isComplete: isListed || !wantsList }
   }
 
   /** Calls `found` for each host with a backlog that provides the name. Returns false if a connected host has not answered. */
@@ -113,7 +105,14 @@ export class Backlogs implements LinkHandler {
   #answer(link: Link, id: number, name: string | undefined): void {
     const hosts = name === undefined && this.#hasInherited ? [...this.#hosts()].slice(0, MAX_HOSTS) : undefined
     const provides = name !== undefined && this.#own.provides(name)
-    send(link, { kind: 'answer', id, provides, hasBacklog: this.#own.hasBacklog, hosts })
+    send(link, {
+      kind: 'answer',
+      id,
+      provides,
+      hasBacklog: this.#own.hasBacklog,
+      hosts,
+      referrals: this.anchor.referrals()
+    })
     if (hosts === undefined) return
     // A node that makes no lookups would otherwise go on naming hosts that have finished.
     this.#pruning ??= this.search('', () => {}, new Map(this.#remembered)).then(() => (this.#pruning = undefined))

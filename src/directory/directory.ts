@@ -10,7 +10,7 @@ import type { Directory, DirectoryInit } from './types.ts'
  * or oversized records.
  *
  * @example
- * const directory = createDirectory({ host, routing, links, clock, membership })
+ * const directory = createDirectory({ host, routing, links, clock, membership, neighbours, reunite })
  * directory.start()
  * directory.provide('worker')
  * for await (const peer of directory.find('planner', { signal })) console.log(peer)
@@ -18,7 +18,8 @@ import type { Directory, DirectoryInit } from './types.ts'
 export function createDirectory(init: DirectoryInit): Directory {
   const { host, routing } = init
   const announcer = new DirectoryAnnouncer(init)
-  const finder = new ProviderLookup(init, new Backlogs(init, announcer))
+  const backlogs = new Backlogs(init, announcer)
+  const finder = new ProviderLookup(init, backlogs)
   routing.validate(HOST_PREFIX, async (key, blob) => {
     try {
       await readHostRecord(key, blob, (...signed) => host.verify(...signed))
@@ -34,7 +35,10 @@ export function createDirectory(init: DirectoryInit): Directory {
     },
     start: () => announcer.start(),
     pause: () => announcer.pause(),
-    stop: () => announcer.stop(),
+    stop: () => {
+      backlogs.anchor.stop()
+      announcer.stop()
+    },
     provide: (name) => announcer.provide(name),
     provided: (name) => announcer.provided(name),
     flushed: () => announcer.flushed(),

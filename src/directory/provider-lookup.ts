@@ -71,7 +71,8 @@ export class ProviderLookup {
     const add = (peer: string): void => {
       if (!visits.has(peer)) visits.set(peer, handled(limiter.run(() => reach(peer))))
     }
-    const [key, until] = [agentKey(name), clock.monotonic() + RETRY_FOR_MS]
+    const key = agentKey(name)
+    let until: number | undefined
     try {
       for (;;) {
         // The query starts after the list is known, so it finds the records of every host that is no longer listed.
@@ -79,6 +80,7 @@ export class ProviderLookup {
         const asked = isListed ? this.#backlogs.search(name, add) : Promise.resolve(false)
         for await (const peer of routing.findProviders(key, { signal })) add(peer)
         if (await abortable(asked, signal)) break
+        until ??= clock.monotonic() + RETRY_FOR_MS
         if (clock.monotonic() >= until) throw stillAnnouncing(name)
         await abortable(sleep(clock, RETRY_MS), signal)
       }
@@ -121,6 +123,6 @@ export class ProviderLookup {
 }
 
 function stillAnnouncing(name: string): MeshError {
-  const message = `The lookup of ${JSON.stringify(name)} is incomplete, because hosts outside this node's view are still announcing their names and could not all be asked. Retry later, or raise limits.members.`
+  const message = `The lookup of ${JSON.stringify(name)} is incomplete, because hosts outside this node's view are still announcing their names or cannot be reached. Retry later, or raise limits.members.`
   return new MeshError('ERR_OVERLOADED', message)
 }

@@ -60,8 +60,23 @@ export interface DirectoryInit {
   clock: Clock
   membership: Pick<
     Membership,
-    'self' | 'joins' | 'member' | 'members' | 'subscribe' | 'crowded' | 'isFounder' | 'whenJoined' | 'set' | 'delete'
+    | 'self'
+    | 'joins'
+    | 'member'
+    | 'members'
+    | 'subscribe'
+    | 'crowded'
+    | 'onCrowded'
+    | 'isJoined'
+    | 'isFounder'
+    | 'whenJoined'
+    | 'set'
+    | 'delete'
   > & { contacts(): string[] }
+  /** The peers that the overlay keeps connected. */
+  neighbours(): readonly string[]
+  /** Asks the overlay to make the peer a neighbour. */
+  reunite(peer: string): void
   /** Overrides the pace of announcements. */
   schedule?: Partial<ScheduleOptions>
 }

@@ -120,10 +120,6 @@ export class MembershipDriver implements Membership, Pinning, Distances {
     return this.#machine.crowded
   }
 
-  get needsAnnouncements(): boolean {
-    return this.#machine.needsAnnouncements
-  }
-
   get isFounder(): boolean {
     return this.#machine.isFounder
   }

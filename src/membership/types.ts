@@ -22,8 +22,6 @@ export interface Membership {
   readonly partial: boolean
   /** The mesh may have more nodes than the view lists, because this view or those of all its contacts have reached `limits.members`. */
   readonly crowded: boolean
-  /** Some node can find a new name of this node only once the DHT has it. */
-  readonly needsAnnouncements: boolean
   /** Calls `listener` whenever `crowded` has changed. */
   onCrowded(listener: () => void): void
   /** Sets a local entry, starts disseminating it and returns its version. */

@@ -204,7 +204,7 @@ export class MeshNode implements Node {
       const join = async (): Promise<void> => {
         await membership.joinedOrRefused(peers, { signal: waiting.signal })
         // An agent that was registered while the node had no peers has not waited for its announcement.
-        isAnnouncing = peers > 0 && membership.needsAnnouncements
+        isAnnouncing = peers > 0 && membership.crowded
         if (isAnnouncing) await directory.flushed()
       }
       const joined = abortable(join(), removal, () => removal!.reason)

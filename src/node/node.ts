@@ -97,9 +97,9 @@ export interface Node extends AsyncDisposable {
   start(): Promise<void>
   /**
    * Resolves once this node has joined the mesh and exchanged agent lists with `peers` other nodes (default 1), so
-   * messages to their agents can be routed. If other nodes depend on the DHT to find this node's agents, it also waits until they are announced there.
-   * There is no default timeout. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`,
-   * `ERR_CONFIG` or `ERR_STOPPED`, and with `ERR_INCOMPATIBLE` if the bootstrap peers that answer have another protocol level.
+   * messages to their agents can be routed. If its view is full, it also waits until its own agents are in the DHT.
+   * There is no default timeout. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_CONFIG` or `ERR_STOPPED`, and with
+   * `ERR_INCOMPATIBLE` if the bootstrap peers that answer have another protocol level.
    *
    * @example
    * await node.ready({ peers: 2, timeout: 10_000 })

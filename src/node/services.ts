@@ -205,7 +205,17 @@ export class Services {
     reportAbsences(membership, links.reconnections)
     membership.onExcused = (peer, until) => links.reconnections.excuse(peer, until)
     this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
-    const directory = (this.directory = createDirectory({ host, routing: network.routing, links, clock, membership }))
+    // A node that has just joined may have no place in the overlay yet.
+    const neighbours = (): string[] => (this.overlay.neighbours.length > 0 ? this.overlay.neighbours : host.connected())
+    const directory = (this.directory = createDirectory({
+      host,
+      routing: network.routing,
+      links,
+      clock,
+      membership,
+      neighbours,
+      reunite: (peer) => this.overlay.reunite(peer)
+    }))
     whenNeeded(membership, (isNeeded) => (isNeeded ? directory.start() : directory.pause()))
     const pins = new SharedPins(membership)
     const networkTier = {
@@ -290,7 +300,7 @@ export class Services {
     this.readers = sealed.readers
     const copies = (this.copies = new StoredCopies(membership, clock))
     this.states = new StoredStates({ ...networkTier, self: networkTier.host.peer, copies })
-    this.gossip = createGossip(config, { ...networkTier, copies, neighbours: () => this.overlay.neighbours })
+    this.gossip = createGossip(config, { ...networkTier, copies, neighbours })
     this.rates = new RateLimitDriver({ ...networkTier, copies })
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({

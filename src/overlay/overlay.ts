@@ -15,7 +15,7 @@ import { HyParView } from './core/hyparview/hyparview.ts'
 import { HYPARVIEW_FANOUT, type OverlayOptions, type OverlayType } from './core/options.ts'
 import { TICK_MS, type Topology, type TopologyMember } from './core/topology.ts'
 import { attachToTree } from './core/tree.ts'
-import { Census } from './member-overlay.ts'
+import { Census, overlayOf } from './member-overlay.ts'
 import { NeighbourManager } from './neighbour-manager.ts'
 import { PlumtreeBroadcast } from './plumtree.ts'
 import type { OverlayComponents } from './types.ts'
@@ -117,6 +117,13 @@ export class OverlayDriver {
     if (this.#options !== 'auto' && options === 'auto') this.#choice = new OverlayChoice(this.#components.fullMesh)
     this.#options = options
     this.#review()
+  }
+
+  /** Asks a member to become a neighbour, because this node and its neighbours may form an island. */
+  reunite(peer: string): void {
+    const member = this.#components.membership.member(peer)
+    if (member !== undefined && overlayOf(member)?.type === this.type)
+      this.#neighbours.handle({ kind: 'reunited', peer })
   }
 
   disconnected(peer: string): void {

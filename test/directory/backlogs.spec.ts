@@ -37,7 +37,8 @@ describe('a lookup while hosts have backlogs', () => {
     linkOf(({ id }, link) => {
       const answer = peer.startsWith('member') ? {} : answers[peer]
       const hosts = listed?.map((host): [string, string[]] => [host, []])
-      if (answer) deliver(link, { kind: 'answer', id, provides: false, hasBacklog: true, hosts, ...answer })
+      if (answer)
+        deliver(link, { kind: 'answer', id, provides: false, hasBacklog: true, hosts, referrals: [], ...answer })
     })
   /** The hosts that this node lists for another. */
   const listing = (): string[] | undefined => {
@@ -52,7 +53,15 @@ describe('a lookup while hosts have backlogs', () => {
     const links = { register: (given: LinkHandler) => (handler = given), to }
     const dial = async (peer: unknown): Promise<string> => (stopped.has(String(peer)) ? assert.fail('refused') : '')
     const host = { ...hostOf('self', stopped), dial }
-    directory = createDirectory({ host, routing: table, links, clock, membership: view })
+    directory = createDirectory({
+      host,
+      routing: table,
+      links,
+      clock,
+      membership: view,
+      neighbours: () => view.contacts(),
+      reunite: () => {}
+    })
   }
   const find = async (ms: number, found: string[] = []): Promise<string[]> => {
     const search = async (): Promise<void> => {

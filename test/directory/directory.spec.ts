@@ -32,7 +32,9 @@ describe('the directory', () => {
       routing: table,
       links: NO_LINKS,
       clock,
-      membership: view
+      membership: view,
+      neighbours: () => [],
+      reunite: () => {}
     })
     for (const peer of peers) table.values.set(`/phoenix-host/${peer}`, await blobOf(peer, clock.now() + 10 * MINUTE))
   })

@@ -6,6 +6,8 @@ import type { Directory } from '../../src/directory/types.ts'
 import { createNode } from '../../src/index.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { systemClock } from '../../src/system/clock.ts'
+import { freePort } from '../kit/free-port.ts'
+import { until as waitUntil } from '../kit/until.ts'
 import { Loopback, until } from '../network/loopback.ts'
 import { FakeView, NO_LINKS } from './table.ts'
 
@@ -36,7 +38,16 @@ describe('the directory on a real DHT', () => {
     const { host, routing } = network
     const schedule = { retryAfter: 200, gap: 5 }
     const membership = new FakeView(host.peer, host.addresses())
-    const directory = createDirectory({ host, routing, links: NO_LINKS, clock: systemClock, membership, schedule })
+    const directory = createDirectory({
+      host,
+      routing,
+      links: NO_LINKS,
+      clock: systemClock,
+      membership,
+      neighbours: () => [],
+      reunite: () => {},
+      schedule
+    })
     directory.start()
     return directory
   }
@@ -119,6 +130,23 @@ describe('the directory on a real DHT', () => {
     const caller = await device.agent('caller')
     assert.equal((await caller.request('worker-299', null, { type: 'ping' })).data, 'pong')
     assert.equal((await device.discover({ name: 'worker-298' })).length, 1)
+  })
+
+  it('brings devices that cannot dial a whole node into its view [slow]', async () => {
+    const [port, closed] = [await freePort(), await freePort()]
+    const addressOf = (at: number): string => `/ip4/127.0.0.1/tcp/${at}`
+    await using whole = await createNode({ logger: false, listen: [addressOf(port)], announce: [addressOf(closed)] })
+    const device = { logger: false, limits: { members: 1 } } as const
+    await using gateway = await createNode({ ...device, listen: ['127.0.0.1:0'], bootstrap: [addressOf(port)] })
+    await gateway.ready()
+    await using first = await createNode({ ...device, name: 'first', listen: [], bootstrap: gateway.multiaddrs })
+    await using second = await createNode({ ...device, name: 'second', listen: [], bootstrap: gateway.multiaddrs })
+    for (const node of [first, second]) await node.agent('sensor', { handle: { read: () => node.name } })
+    await waitUntil('both devices', () => whole.agents('sensor').length === 2, 30_000)
+    const answers = await Array.fromAsync((await whole.agent('caller')).gather('sensor', null, { type: 'read' }))
+    assert.deepEqual(answers.map(({ reply }) => reply?.data).sort(), ['first', 'second'])
+    await whole.agent('store', { handle: { read: () => 'stored' } })
+    assert.equal((await second.discover({ name: 'store' })).length, 1)
   })
 
   it('rejects records with a wrong key, signer, size or encoding', async () => {

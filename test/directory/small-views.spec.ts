@@ -126,26 +126,75 @@ describe('a view that cannot hold the mesh', () => {
     await Promise.all(mesh.nodes.toSpliced(i, 1).map((node) => assertFinds(node, 59)))
   })
 
-  /** The nodes from 6 on reach five whole nodes only through node 0. It and they hold one member each. */
-  async function behindDevice(count: number): Promise<Node[]> {
+  /** Returns `count` last nodes, which reach the whole nodes only through node 0. It and they hold one member each. */
+  async function behindDevice(count: number, whole = 5, options = {}): Promise<Node[]> {
     const device = { ...SMALL, limits: { members: 1 } }
-    const nodes = [device, ...Array(5).fill({ overlay: SMALL.overlay }), ...Array(count).fill(device)]
-    mesh = await createMesh({ nodes, ready: false })
-    mesh.partition([...nodes.keys()].slice(6), [1, 2, 3, 4, 5])
+    const nodes = [device, ...Array(whole).fill({ overlay: SMALL.overlay }), ...Array(count).fill(device)]
+    mesh = await createMesh({ nodes, ready: false, ...options })
+    mesh.partition([...nodes.keys()].slice(-count), [...nodes.keys()].slice(1, -count))
     await mesh.advance(90_000)
-    return mesh.nodes.slice(6)
+    return mesh.nodes.slice(-count)
   }
 
-  it('passes on a node that has no whole neighbour, which finds the new agents of a whole host', async () => {
+  for (const seed of [1, 2, 3, 4])
+    it(`keeps the whole views current about nodes behind a device, with seed ${seed} [slow]`, async () => {
+      const hosts = await behindDevice(5, 24, { seed })
+      const handle = { ping: () => 'pong' }
+      const workers = await Promise.all(hosts.map((node) => node.agent('worker', { handle })))
+      mesh.heal()
+      const caller = await mesh.nodes[3]!.agent('caller')
+      await mesh.advance(45_000)
+      for (let left = workers.length; left > 0; left--) {
+        const answers = await Array.fromAsync(caller.gather('worker', null, { type: 'ping' }))
+        assert.deepEqual(
+          answers.map(({ reply }) => reply?.data),
+          Array(left).fill('pong')
+        )
+        // The connections that no overlay needs are closed meanwhile.
+        await mesh.advance(50_000)
+        await workers[left - 1]!.close()
+        // A change that gossip has missed waits up to 15 s for a repair.
+        await mesh.advance(20_000)
+        for (const whole of mesh.nodes.slice(1, -5)) assert.equal(whole.agents('worker').length, left - 1)
+      }
+    })
+
+  it('finds the new agents of a whole host from a node that has no whole neighbour', async () => {
     const [device] = await behindDevice(1)
-    assert.ok(mesh.nodes.slice(1, 6).every((whole) => knows(whole, device!)))
     await hostMany(mesh.nodes[3]!, 60)
+    await assert.rejects(device!.discover({ tag: 'tag-59' }))
     mesh.heal()
     await assertFinds(device!, 59)
   })
 
+  for (const [how, lose] of [
+    ['are cut off', () => mesh.partition([10, 11], [...Array(10).keys()])],
+    ['become crowded', () => Array.fromAsync([13, 14, 15].values().map((index) => mesh.restart(index)))]
+  ] as const) {
+    it(`finds the names that a host is announcing after the whole neighbours of a device ${how} [slow]`, async () => {
+      const whole = { ...SMALL, limits: { members: 14 } }
+      const device = { ...SMALL, limits: { members: 1 } }
+      mesh = await createMesh({ nodes: [...Array(10).fill(whole), ...Array(6).fill(device)], ready: false })
+      for (const late of [13, 14, 15]) mesh.crash(late)
+      await mesh.advance(90_000)
+      const devices = mesh.nodes.slice(10, 13)
+      const host = mesh.nodes.find((node) => devices.every((other) => !knows(other, node)))!
+      await hostMany(host, 2_000)
+      await lose()
+      await mesh.advance(30_000)
+      mesh.heal()
+      await Promise.all(devices.map((node) => assertFinds(node, 1_999)))
+    })
+  }
+
   it('finishes the calls and keeps the subscriptions of a connected member that it evicts', async () => {
-    await behindDevice(1)
+    // The device prefers the last node, which is in its own region.
+    const { overlay } = SMALL
+    const [first, last] = [
+      { overlay, region: 'home', limits: { members: 1 } },
+      { overlay, region: 'home' }
+    ]
+    mesh = await createMesh({ nodes: [first, ...Array(5).fill({ overlay }), last], ready: false })
     mesh.crash(6)
     await mesh.advance(30_000)
     const device = mesh.nodes[0]!
@@ -174,7 +223,7 @@ describe('a view that cannot hold the mesh', () => {
     assert.equal((await reply).data, 'pong')
   })
 
-  it('does not delay the registrations of a whole host while every small view has a whole neighbour', async () => {
+  it('does not delay the registrations of a whole host', async () => {
     mesh = await createMesh({
       nodes: [...Array(6).fill({}), ...Array(3).fill({ limits: { members: 2 } })],
       ready: false

@@ -89,6 +89,8 @@ export class FakeView {
   joins = 1
   crowded = false
   isFounder = false
+  isJoined = true
+  onCrowded = () => {}
   readonly entries = new Map<string, unknown>()
   readonly #listeners: Array<(event: MembershipEvent) => void> = []
   whenJoined = () => undefined

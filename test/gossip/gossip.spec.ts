@@ -55,7 +55,14 @@ describe('the gossip of a node', () => {
         broadcast,
         membership,
         pins: new SharedPins(membership),
-        directory: createDirectory({ ...place.network, links, clock: place.clock, membership }),
+        directory: createDirectory({
+          ...place.network,
+          links,
+          clock: place.clock,
+          membership,
+          neighbours: () => [],
+          reunite: () => {}
+        }),
         copies: new StoredCopies(membership, place.clock),
         clock: place.clock,
         rng: place.rng,

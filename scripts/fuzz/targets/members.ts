@@ -48,7 +48,7 @@ const claims: readonly OverlayMessage[] = [
     items: [{ peer, incarnation, refutation, state: 'alive', expires, version }]
   },
   { kind: 'buckets', hashes: Array.from({ length: 256 }, (_, i) => i * 2 ** 24) },
-  { kind: 'heartbeat', hash: 2 ** 40, next: 2_500, isStranded: true },
+  { kind: 'heartbeat', hash: 2 ** 40, next: 2_500 },
   {
     kind: 'delta',
     last: true,
@@ -195,7 +195,14 @@ export const members: readonly Target[] = [
     write: (message) => frame({ kind: backlogs.Kind[message.kind], body: backlogs.encodeBacklog(message) }),
     values: [
       { kind: 'inquiry', id: 1, name: 'worker' },
-      { kind: 'answer', id: 1, provides: false, hasBacklog: true, hosts: [[peer, ['/ip4/127.0.0.1/tcp/1']]] }
+      {
+        kind: 'answer',
+        id: 1,
+        provides: false,
+        hasBacklog: true,
+        hosts: [[peer, ['/ip4/127.0.0.1/tcp/1']]],
+        referrals: [[peer, []]]
+      }
     ]
   }),
   target({

@@ -224,7 +224,7 @@ export class AgentManager {
     directory.provide(name)
     const version = this.#publish(local)
     await withDeadline(membership.announced(version), clock, options)
-    if (!membership.needsAnnouncements) return
+    if (!membership.crowded) return
     const capabilities = local.inbox.contract && this.#components.catalog.provided(instance)
     await withDeadline(Promise.all([directory.provided(name), capabilities]), clock, options)
   }

@@ -1,6 +1,6 @@
 /** Decides whether the view may lack a part of the mesh, because it or the views that supply it are too small. */
 
-import { DHT_ONLY_KEY, NEED_KEY } from '../../../protocols/directory/constants.ts'
+import { NEED_KEY } from '../../../protocols/directory/constants.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { OVERLAY_KEY } from '../../../protocols/hyparview/constants.ts'
 import { announce } from './announce.ts'
@@ -32,30 +32,15 @@ export function reviewCrowding(view: MembershipView, isJoined: boolean): void {
     setCrowding(view, 'crowded')
   } else if (view.partial ? steady - view.fullAt >= options.retention : hasManySmallViews(view))
     setCrowding(view, live === sources.length ? 'none' : 'easing')
-  view.isStranded = view.partial && sources.length > 0 && sources.every(({ isFull }) => isFull)
-  const isDhtOnly = view.partial && !sources.some(({ peer, isFull }) => !isFull && hasWholeView(known.get(peer)))
-  if (isDhtOnly !== view.own.entries.has(DHT_ONLY_KEY)) announce(view, DHT_ONLY_KEY, isDhtOnly || undefined)
   if (view.isFull === (room === 0)) return
   view.isFull = room === 0
   // Views that agree exchange no digest, so the contacts would go on taking this one for full.
   if (room > 0) for (const contact of sources) askFor(view, contact, false)
 }
 
-/** A stranded contact outranks other members, but it sends its record again only in answer to a digest. */
-export function onStranded(view: MembershipView, contact: Contact, isStranded: boolean): void {
-  const isNews = isStranded && !contact.isStranded
-  contact.isStranded = isStranded
-  if (isNews && !view.isStranded && !view.known.has(contact.peer)) askFor(view, contact, false)
-}
-
 /** Whether the member's view is not crowded. A minimal client announces no overlay, and has no view at all. */
 export function hasWholeView(member: Pick<Member, 'entries'> | undefined): boolean {
   return member?.entries.has(OVERLAY_KEY) === true && !member.entries.has(NEED_KEY)
-}
-
-/** True if this view is crowded, or a member has announced that it finds new names only in the DHT. */
-export function needsAnnouncements({ partial, crowdedMembers }: MembershipView): boolean {
-  return partial || crowdedMembers.values().some(({ entries }) => entries.has(DHT_ONLY_KEY))
 }
 
 /** The contact's view has the same hash. If it is crowded too, both may lack the same members. */

@@ -5,7 +5,7 @@ import { announce, leave } from './announce.ts'
 import { AnnouncementTracker } from './announcement-tracker.ts'
 import { AntiEntropy } from './anti-entropy.ts'
 import { CatchUp, confirmMember } from './catch-up.ts'
-import { needsAnnouncements, onStranded, reviewCrowding } from './crowding.ts'
+import { reviewCrowding } from './crowding.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, hastenClaims, onAck, onBuckets, onDelta, onDigest } from './dissemination.ts'
 import { distanceTo, follow, settledRoundTrip } from './distances.ts'
@@ -194,10 +194,6 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return this.#view.partial
   }
 
-  get needsAnnouncements(): boolean {
-    return needsAnnouncements(this.#view)
-  }
-
   get isFounder(): boolean {
     return this.#join.isFounder
   }
@@ -368,7 +364,6 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         break
       case 'heartbeat':
         expectHeartbeat(view, contact, message.next)
-        onStranded(view, contact, message.isStranded)
         this.#repair.compare(contact, message.hash)
         break
       case 'delta':

@@ -71,7 +71,7 @@ function signed(fields: OverlayRecord) {
 const message: fc.Arbitrary<OverlayMessage> = fc.oneof(
   digest,
   fc.record({ kind: fc.constant('buckets' as const), hashes: fc.array(fc.nat(), { minLength: 256, maxLength: 256 }) }),
-  fc.record({ kind: fc.constant('heartbeat' as const), hash: count, next: count, isStranded: fc.boolean() }),
+  fc.record({ kind: fc.constant('heartbeat' as const), hash: count, next: count }),
   fc.record({ kind: fc.constant('delta' as const), last: fc.boolean(), items: fc.array(item, { maxLength: 3 }) }),
   fc.record({
     kind: fc.constant('ack' as const),

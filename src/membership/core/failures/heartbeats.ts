@@ -44,8 +44,7 @@ export class Heartbeats {
     for (const contact of served) contact.heartbeatSlot = slot + slots
     const next = Math.ceil(this.dueAt - view.now + (slots - 1) * period)
     const to = served.map(({ peer }) => peer)
-    const { known, isStranded } = view
-    view.sink.push({ kind: 'send', to, message: { kind: 'heartbeat', hash: known.hash, next, isStranded } })
+    view.sink.push({ kind: 'send', to, message: { kind: 'heartbeat', hash: view.known.hash, next } })
   }
 }
 

@@ -69,8 +69,6 @@ export class Contact {
   standing: Standing | undefined
   /** Its view was full at its latest digest. */
   isFull = false
-  /** Its latest heartbeat said that it has no peer with room. */
-  isStranded = false
   /** The sum of its view's hash and our room at the latest repair. */
   repairedSum: number | undefined
   /** Its view is full and excludes us, so it receives no changes until it asks. */

@@ -71,8 +71,6 @@ export class MembershipView {
   partial = false
   /** The view had no room at its last review. */
   isFull = false
-  /** The view is crowded, and those of all its contacts are full. */
-  isStranded = false
   /** When the view, or those of all its contacts, were last full, in steady ms. */
   fullAt = Number.NEGATIVE_INFINITY
   /** The live members of which an entry has not fitted. */
@@ -296,7 +294,7 @@ export class MembershipView {
    * Ranks the members, from the highest:
    *
    * 1. Pinned members.
-   * 2. Stranded contacts, whose changes no view with room receives, and members in doubt, whose eviction would hide their death.
+   * 2. Members in doubt, whose eviction would hide their death.
    * 3. Contacts whose views have room, because they can answer for the whole mesh.
    * 4. Other contacts.
    *
@@ -305,12 +303,7 @@ export class MembershipView {
   #closeness(peer: string, { record }: SignedRecord): number {
     const contact = this.contacts.get(peer)
     const isDoubted = this.doubted.size > 0 && this.doubted.has(this.known.get(peer)!)
-    const ranks = [
-      contact !== undefined,
-      contact?.synced && !contact.isFull,
-      contact?.isStranded || isDoubted,
-      this.pinned.has(peer)
-    ]
+    const ranks = [contact !== undefined, contact?.synced && !contact.isFull, isDoubted, this.pinned.has(peer)]
     return 4 * ranks.lastIndexOf(true) - tierOf(this.own.record, record)
   }
 }
