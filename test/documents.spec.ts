@@ -15,7 +15,7 @@ import { FRAME as HyParView, OVERLAY_KEY } from '../protocols/hyparview/constant
 import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/constants.ts'
 import { AWAY_PREFIX } from '../protocols/overlay/absent-hosts.ts'
 import { FOUNDING_ENTRY, KIND as OVERLAY } from '../protocols/overlay/constants.ts'
-import { ABSENT_PREFIX, STORED_PREFIX } from '../protocols/overlay/stored-copies.ts'
+import { ABSENT_PREFIX, STATE_WRITER_KEY, STORED_PREFIX } from '../protocols/overlay/stored-copies.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
 import { Kind as PointToPoint } from '../protocols/point-to-point/constants.ts'
 import { BACKLOGS_KEY, FRAME } from '../protocols/publish-subscribe/constants.ts'
@@ -107,6 +107,7 @@ describe('the documents', () => {
       `${MAP_PREFIX}<kind>/<name>`,
       `${STORED_PREFIX}<item>`,
       `${ABSENT_PREFIX}<item>`,
+      STATE_WRITER_KEY,
       `${AWAY_PREFIX}<peer>`,
       TAG_ENTRY,
       FOUNDING_ENTRY,

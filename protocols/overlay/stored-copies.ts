@@ -15,6 +15,9 @@ export const SHARED_STATE_PREFIX = 'shared-state/'
 /** The agents that one node announces with each prefix. Its other entries must have room for all its agents. */
 export const MAX_STORED_STATES = 1_000
 
+/** The entry of a node whose data folder has had local state. Its value is the writer in the summaries of that state. */
+export const STATE_WRITER_KEY = 'state-writer'
+
 /** How long members remember a stored copy after its node has left or failed, at most, in ms. */
 export const MAX_ABSENCE_MS = 7 * 86_400_000
 

@@ -5,12 +5,14 @@ import type { CopySummary } from '../../protocols/overlay/messages.ts'
 import {
   ABSENT,
   ABSENT_PREFIX,
+  AGENT_STATE_PREFIX,
   type CopyHolder,
   compareSummaries,
   MAX_ABSENCE_MS,
   MAX_HOLDERS,
   readAbsentEntry,
   readStoredEntry,
+  STATE_WRITER_KEY,
   STORED_PREFIX,
   type StoredEntry
 } from '../../protocols/overlay/stored-copies.ts'
@@ -45,6 +47,7 @@ export class StoredCopies {
   /** The lists are not empty, and have the newest copy first. A map has several records if its copies may have diverged. */
   readonly #absent = new Map<string, readonly CopyHolder[]>()
   readonly #announced = new Map<string, readonly CopyHolder[]>()
+  #writer: number | undefined
 
   constructor(membership: Membership, clock: Pick<Clock, 'now'>) {
     this.#membership = membership
@@ -74,6 +77,11 @@ export class StoredCopies {
     this.revision++
     if (this.#set(STORED_PREFIX + item, entry)) this.#own.set(item, entry)
     this.#forget(item, (absent) => this.#covers(entry, absent))
+  }
+
+  /** Announces that the `stored/` entries list all local state that this writer still has. */
+  holdStatesAs(writer: number): void {
+    if (writer !== this.#writer && this.#set(STATE_WRITER_KEY, writer)) this.#writer = writer
   }
 
   release(item: string): void {
@@ -195,6 +203,8 @@ export class StoredCopies {
         this.revision++
         const news = readAbsentEntry(value)?.filter((holder) => this.#remember(item, holder)) ?? []
         if (news.length > 0 && isAnnouncer(this.#membership)) this.#announce(item)
+      } else if (key === STATE_WRITER_KEY) {
+        for (const item of this.#absent.keys()) this.#forget(item, (absent) => isBack(event.member, item, absent))
       } else this.#forget(key, (absent) => isBack(event.member, key, absent))
     } else if (event.kind === 'member-down') {
       // This node has declined the relayed records of an evicted member, and its neighbours do not send them again.
@@ -290,9 +300,15 @@ function withHolder(holders: readonly CopyHolder[], holder: CopyHolder): readonl
   return [holder, ...others].sort((a, b) => compare(b, a)).slice(0, MAX_HOLDERS)
 }
 
-/** Whether the member is the holder, and announces the item or its copy. A record could promise more than it has, and never end. */
+/**
+ * Whether the member is the holder, and its entries replace the record, which could promise more than it has and never end.
+ * That holds if it announces the item or its copy, or runs with the same data folder and has deleted an agent's state.
+ */
 function isBack(member: Member, item: string, holder: CopyHolder): boolean {
-  return member.record.peer === holder.peer && (member.entries.has(item) || entryOf(member, item) !== undefined)
+  if (member.record.peer !== holder.peer) return false
+  const writer = item.startsWith(AGENT_STATE_PREFIX) ? holder.summary?.heads[0]?.[0] : undefined
+  if (writer !== undefined && writer === member.entries.get(STATE_WRITER_KEY)?.value) return true
+  return member.entries.has(item) || entryOf(member, item) !== undefined
 }
 
 function entryOf({ entries }: Member, item: string): StoredEntry | undefined {

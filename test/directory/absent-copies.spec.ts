@@ -94,6 +94,35 @@ describe('a stored copy that few views have held', () => {
   })
 })
 
+describe('local state that its host has deleted', () => {
+  it('does not keep the agent from another host, although devices remember it [slow]', async () => {
+    const hosts = [0, 1, 2, 3, 4]
+    const nodes = [...hosts.map(() => ({})), ...Array(2).fill({ limits: { members: 2 } })]
+    await using mesh = await createMesh({ nodes, disks: true, ready: false })
+    const commit = async (node: number, name: string, type: 'put' | 'delete') => {
+      const agent = await mesh.nodes[node]!.agent(name)
+      agent.handle('commit', (_, ctx) =>
+        ctx.commit([type === 'put' ? { type, key: 'total', value: 1 } : { type, key: 'total' }])
+      )
+      await agent.request(name, null, { type: 'commit' })
+      await agent.close()
+    }
+    for (const device of [5, 6]) mesh.crash(device)
+    await mesh.advance(90_000)
+    for (const host of hosts) await commit(host, `ledger-${host}`, 'put')
+    for (const device of [5, 6]) await mesh.restart(device)
+    await mesh.advance(30_000)
+    for (const host of hosts) await commit(host, `ledger-${host}`, 'delete')
+    for (const index of mesh.nodes.keys()) {
+      await mesh.nodes[index]!.stop()
+      await mesh.restart(index)
+      await mesh.advance(10_000)
+    }
+    for (const host of hosts) await commit((host + 1) % 5, `ledger-${host}`, 'put')
+    await assert.rejects(commit(0, 'ledger-0', 'put'), { code: 'ERR_CONFIG', message: /"node-1"/ })
+  })
+})
+
 describe('a stored copy among real nodes with small views', () => {
   it('keeps a map from being ready after its holder has stopped [slow]', async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'phoenix-absent-copies-'))

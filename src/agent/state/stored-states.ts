@@ -21,7 +21,10 @@ export interface StoredStatesComponents {
   readonly membership: Pick<Membership & Pinning, 'version' | 'crowded'>
   readonly directory: Pick<Directory, 'provide' | 'withdraw' | 'find' | 'forget'>
   readonly store: () => Pick<Store, 'id' | 'durable' | 'full' | 'keys' | 'version' | 'writeLater'>
-  readonly copies: Pick<StoredCopies, 'hold' | 'holdAt' | 'release' | 'holderOf' | 'formerCopy' | 'revision'>
+  readonly copies: Pick<
+    StoredCopies,
+    'hold' | 'holdAt' | 'holdStatesAs' | 'release' | 'holderOf' | 'formerCopy' | 'revision'
+  >
 }
 
 /**
@@ -86,6 +89,8 @@ export class StoredStates {
       this.version = membership.version
     }
     for (const agent of agents) this.announce(agent)
+    // Crowded views keep their records of deleted state. An agent's marker outlives its last key.
+    if (keys.length > 0 && store().durable) copies.holdStatesAs(this.#writer)
   }
 
   beginDrain(): void {
