@@ -254,7 +254,9 @@ export class Discovery {
   async declaredElsewhere(name: string): Promise<DeclaredOperation[]> {
     const { host, authority } = this.#components
     const outside = this.crowded
-      ? await this.#providers(name, { names: [name], hosting: true }, true).catch(() => [])
+      ? await this.#providers(name, { names: [name], hosting: true }, { acceptsSome: true, isFresh: false }).catch(
+          () => []
+        )
       : []
     const peers = new Set([...this.instancesWithContract(name).map(({ peer }) => peer), ...outside])
     const hosts = [...peers].filter((peer) => peer !== host.peer && authority.mayHost(name, peer)).sort()
@@ -302,7 +304,10 @@ export class Discovery {
     const inView = this.#hostsInView(query)
     // A gateway lists no instances, so some hosts of a named agent are enough for it.
     const lookUp = (key: string): Promise<string[]> =>
-      this.#providers(key, query, acceptsLastKnown && query.names?.includes(key) === true)
+      this.#providers(key, query, {
+        acceptsSome: acceptsLastKnown && query.names?.includes(key) === true,
+        isFresh: !acceptsLastKnown
+      })
     const outside = membership.crowded ? await Promise.all(lookupKeys(query).map(lookUp)) : []
     const peers = [...new Set([...inView, ...this.#hostsInView(query), ...outside.flat()])].sort()
     const answers = await this.#answersOf(peers, async (peer) => {
@@ -403,9 +408,15 @@ export class Discovery {
   /**
    * The running providers of a directory key. A record outlives its agent, so only those that answer with a match count
    * towards the limit. Throws `ERR_TIMEOUT` or `ERR_LIMIT`, unless `acceptsSome` is set and one has matched.
+   * No change outside the view invalidates a cache, so `isFresh` bypasses the caches.
    */
-  async #providers(key: string, query: Query, acceptsSome: boolean): Promise<string[]> {
+  async #providers(
+    key: string,
+    query: Query,
+    { acceptsSome, isFresh }: { acceptsSome: boolean; isFresh: boolean }
+  ): Promise<string[]> {
     const { directory } = this.#components
+    if (isFresh) directory.forget(key)
     const peers: string[] = []
     const answers: Promise<unknown>[] = []
     const full = new AbortController()
@@ -414,7 +425,7 @@ export class Discovery {
     try {
       for await (const peer of directory.find(key, { signal: full.signal })) {
         peers.push(peer)
-        const { agents } = this.#answerOf(peer, query)
+        const { agents } = this.#answerOf(peer, query, isFresh ? 'unverified' : undefined)
         answers.push(agents.then((found) => found?.length && ++matches >= MAX_DISTANT_HOSTS && full.abort()))
       }
     } catch (error) {
@@ -430,12 +441,12 @@ export class Discovery {
     throw new MeshError('ERR_LIMIT', message, { details: { key: 'limits.members' } })
   }
 
-  /** A failure is cached too. `retry` says when the caller cannot use that. */
-  #answerOf(peer: string, query: Query, retry?: 'always' | 'without-last'): CachedAnswer {
+  /** A failure is cached too, and so is an `unverified` answer from outside the view. `retry` says when the caller cannot use those. */
+  #answerOf(peer: string, query: Query, retry?: 'always' | 'without-last' | 'unverified'): CachedAnswer {
     const { clock, emit } = this.#components
     const key = peer + JSON.stringify(query)
     const digest = this.#digestOf(peer)
-    const known = this.#cache.get(key)
+    const known = retry === 'unverified' && digest === undefined ? undefined : this.#cache.get(key)
     const retries = retry === 'always' || (retry === 'without-last' && known?.last === undefined)
     const isRetried = known?.failure !== undefined && ((retries && digest !== undefined) || !this.#unanswered.has(peer))
     if (known !== undefined && known.digest === digest && known.expires > clock.monotonic() && !isRetried) return known

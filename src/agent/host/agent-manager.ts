@@ -225,7 +225,7 @@ export class AgentManager {
     const version = this.#publish(local)
     await withDeadline(membership.announced(version), clock, options)
     if (!membership.crowded) return
-    const capabilities = local.inbox.contract && this.#components.catalog.provided(instance)
+    const capabilities = this.#components.catalog.provided(instance)
     await withDeadline(Promise.all([directory.provided(name), capabilities]), clock, options)
   }
 
