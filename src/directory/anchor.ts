@@ -18,6 +18,7 @@ export interface Reply {
 const TICK_MS = 1_000
 /** Shorter than the time after which an unused connection is closed. */
 const POLL_MS = 20_000
+/** A lookup asks several neighbours at once, because one may be silent. A poll asks one. */
 const ASKED_NEIGHBOURS = 3
 /** A peer could keep referring to further peers. */
 const MAX_VISITS = 4 * MAX_REFERRALS
@@ -35,7 +36,7 @@ export class Anchor {
   #addresses: readonly string[] = []
   /** The nodes that were whole when this node last heard of them. One that has become crowded stays until its list has arrived. */
   readonly #candidates = new BoundedMap<string, readonly string[]>(2 * MAX_REFERRALS)
-  /** The rounds in which no neighbour has answered in full. It selects the neighbours to ask next. */
+  /** The rounds in which no neighbour has answered as a whole node. It selects the neighbours to ask next. */
   #failures = 0
   #pause = TICK_MS
   /** In monotonic ms. Infinite during a poll. */
@@ -86,8 +87,11 @@ export class Anchor {
       const reply = await this.#ask(peer, wantsList)
       return reply.isWhole || reply.isComplete ? reply : Promise.reject()
     }
-    const near = await Promise.any(this.#neighboursToAsk().map(ask)).catch(() => void this.#failures++)
+    const near = await Promise.any(this.#neighboursToAsk(wantsList ? ASKED_NEIGHBOURS : 1).map(ask)).catch(
+      () => undefined
+    )
     if (near?.isWhole) return near.isComplete
+    this.#failures++
     for (const contact of this.#wholeContacts().slice(0, MAX_REFERRALS)) this.#candidates.touch(...contact)
     let isComplete = near !== undefined
     const visited = new Set<string>()
@@ -108,15 +112,14 @@ export class Anchor {
     return false
   }
 
-  #neighboursToAsk(): string[] {
+  #neighboursToAsk(count: number): string[] {
     const { membership, neighbours } = this.#c
     const all = neighbours()
     if (this.#peer !== undefined && all.includes(this.#peer)) return [this.#peer]
     const whole = all.filter((peer) => hasWholeView(membership.member(peer)))
     const peers = whole.length > 0 ? whole : all
-    // Nodes that have no list yet may be each other's first neighbours, so each attempt begins at another one.
     const first = this.#failures % peers.length
-    return [...peers.slice(first), ...peers.slice(0, first)].slice(0, ASKED_NEIGHBOURS)
+    return [...peers.slice(first), ...peers.slice(0, first)].slice(0, count)
   }
 
   /** Dials the peer first if `addresses` are given. */

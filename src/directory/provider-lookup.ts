@@ -3,7 +3,7 @@
 import { readHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { abortable, aborted, handled, sleep } from '../base/deadline.ts'
+import { abortable, aborted, atMost, handled, sleep } from '../base/deadline.ts'
 import { Limiter } from '../base/limiter.ts'
 import type { WaitOptions } from '../base/ports.ts'
 import { type Backlogs, RETRY_MS } from './backlogs.ts'
@@ -14,6 +14,7 @@ import type { DirectoryInit, FindOptions, Location } from './types.ts'
 const MAX_CONCURRENT_DIALS = 16
 /** How long a lookup is repeated while it does not know every backlog. */
 const RETRY_FOR_MS = 10_000
+const LIST_PATIENCE_MS = 1_000
 const CACHE_ENTRIES = 4_096
 /** How long found hosts are cached. An empty result is not, because it would hide an agent that starts just after it. */
 const CACHE_MS = 30_000
@@ -72,13 +73,18 @@ export class ProviderLookup {
       if (!visits.has(peer)) visits.set(peer, handled(limiter.run(() => reach(peer))))
     }
     const key = agentKey(name)
+    const query = async (): Promise<void> => {
+      for await (const peer of routing.findProviders(key, { signal })) add(peer)
+    }
     let until: number | undefined
     try {
       for (;;) {
-        // The query starts after the list is known, so it finds the records of every host that is no longer listed.
-        const isListed = await abortable(this.#backlogs.refresh(), signal)
-        const asked = isListed ? this.#backlogs.search(name, add) : Promise.resolve(false)
-        for await (const peer of routing.findProviders(key, { signal })) add(peer)
+        const listing = abortable(this.#backlogs.refresh(), signal)
+        // The list can wait for nodes that have failed, and the hosts that are in the DHT need not.
+        if ((await atMost(listing, clock, LIST_PATIENCE_MS)) === undefined) await query()
+        const asked = (await listing) ? this.#backlogs.search(name, add) : Promise.resolve(false)
+        // This query starts after the list is known, so it finds the records of every host that is no longer listed.
+        await query()
         if (await abortable(asked, signal)) break
         until ??= clock.monotonic() + RETRY_FOR_MS
         if (clock.monotonic() >= until) throw stillAnnouncing(name)

@@ -97,7 +97,7 @@ export interface Node extends AsyncDisposable {
   start(): Promise<void>
   /**
    * Resolves once this node has joined the mesh and exchanged agent lists with `peers` other nodes (default 1), so
-   * messages to their agents can be routed. If its view is full, it also waits until its own agents are in the DHT.
+   * messages to their agents can be routed. If its view is crowded, it also waits until its own agents are in the DHT.
    * There is no default timeout. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_CONFIG` or `ERR_STOPPED`, and with
    * `ERR_INCOMPATIBLE` if the bootstrap peers that answer have another protocol level.
    *

@@ -42,7 +42,7 @@ export function circuitOpenError(name: string): MeshError {
 
 export function partialViewError(name: string): MeshError {
   const message =
-    `Cannot reach every instance of agent "${name}", because the mesh has outgrown this node's membership view. ` +
-    'Name a `peer`, or publish to a topic. If you have lowered `limits.members`, raise it.'
+    `Cannot reach every instance of agent "${name}", because this node's view, or those of its peers, cannot hold the mesh. ` +
+    'Name a `peer`, publish to a topic, or raise `limits.members` where you have lowered it. If only its peers have small views, a retry after a minute may succeed.'
   return new MeshError('ERR_LIMIT', message, { details: { agent: name } })
 }

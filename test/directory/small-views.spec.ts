@@ -200,11 +200,12 @@ describe('a view that cannot hold the mesh', () => {
     const device = mesh.nodes[0]!
     const member = mesh.nodes.find((node) => knows(device, node))!
     const worker = await member.agent('worker', { handle: { wait: () => mesh.sleep(20_000).then(() => 'done') } })
-    const caller = await device.agent('caller')
+    const caller = await device.agent('caller', { handle: { ping: () => 'pong' } })
     const subscription = caller.subscribe('news')
     await subscription.ready
     const reply = caller.request('worker', null, { type: 'wait', timeout: 30_000 })
-    await mesh.restart(6)
+    const newcomer = await (await mesh.restart(6)).agent('newcomer')
+    await newcomer.request('caller', null, { type: 'ping' })
     await mesh.advance(15_000)
     assert.ok(!knows(device, member))
     await worker.publish('news', 1)
@@ -213,7 +214,7 @@ describe('a view that cannot hold the mesh', () => {
   })
 
   it('lets a whole node call an agent that no view has passed on', async () => {
-    const host = (await behindDevice(2)).find((device) => !knows(mesh.nodes[0]!, device))!
+    const host = (await behindDevice(3)).find((device) => [0, 3].every((n) => !knows(mesh.nodes[n]!, device)))!
     await hostMany(host, 1)
     const caller = await mesh.nodes[3]!.agent('caller')
     const reply = caller.request('worker-0', null, { type: 'ping' })
@@ -258,6 +259,34 @@ describe('a view that cannot hold the mesh', () => {
     const rejected = assert.rejects(mesh.nodes[j]!.agent('ledger', { coordinated: true }), { code: 'ERR_STOPPED' })
     await mesh.advance(2_000)
     await Promise.all([mesh.nodes[j]!.stop(), rejected])
+  })
+
+  it('discovers an agent that has just started, and none that has just closed', async () => {
+    ;[mesh, i, j] = await strangers()
+    const handle = { ping: () => 'pong' }
+    const discover = async () => (await mesh.nodes[j]!.discover({ type: 'ping' })).map(({ name }) => name).sort()
+    const first = await mesh.nodes[i]!.agent('first', { handle })
+    assert.deepEqual(await discover(), ['first'])
+    await mesh.nodes
+      .find((_, n) => n !== i && n !== j && !knows(mesh.nodes[j]!, mesh.nodes[n]!))!
+      .agent('second', { handle })
+    await mesh.nodes[i]!.agent('third', { handle })
+    await first.close()
+    assert.deepEqual(await discover(), ['second', 'third'])
+  })
+
+  it('calls a device before it has given up on the whole nodes that have failed', async () => {
+    mesh = await createMesh({
+      nodes: [...Array(6).fill({}), ...Array(3).fill({ limits: { members: 1 } })],
+      ready: false
+    })
+    await mesh.advance(30_000)
+    await hostMany(mesh.nodes[7]!, 1)
+    const caller = await mesh.nodes[8]!.agent('caller')
+    for (let whole = 0; whole < 6; whole++) mesh.crash(whole, { silent: true })
+    const startedAt = mesh.now
+    assert.equal((await caller.request('worker-0', null, { type: 'ping' })).data, 'pong')
+    assert.ok(mesh.now - startedAt < 7_000, `${mesh.now - startedAt} ms`)
   })
 
   it('finds an agent although the clocks are days apart', async () => {
