@@ -9,6 +9,7 @@ import type { DirectoryInit } from './types.ts'
 type Referral = readonly [peer: string, addresses: readonly string[]]
 
 export interface Reply {
+  readonly isWhole: boolean
   /** The whole nodes among the peer and its contacts. The peer comes first if it is whole. */
   readonly referrals: readonly Referral[]
   /** False if a list of backlogs was requested, and the peer has no complete one. */
@@ -36,8 +37,8 @@ export class Anchor {
   #addresses: readonly string[] = []
   /** The nodes that were whole when this node last heard of them. One that has become crowded stays until its list has arrived. */
   readonly #candidates = new BoundedMap<string, readonly string[]>(2 * MAX_REFERRALS)
-  /** The rounds in which no neighbour has answered as a whole node. It selects the neighbours to ask next. */
-  #failures = 0
+  /** Selects the neighbours to ask. It advances whenever none of them has answered as a whole node. */
+  #rotation = 0
   #pause = TICK_MS
   /** In monotonic ms. Infinite during a poll. */
   #dueAt = 0
@@ -83,7 +84,7 @@ export class Anchor {
    * no node is whole, it returns whether a neighbour and all candidates have answered in full.
    */
   async consult(wantsList: boolean): Promise<boolean> {
-    const ask = async (peer: string): Promise<Reply & { isWhole: boolean }> => {
+    const ask = async (peer: string): Promise<Reply> => {
       const reply = await this.#ask(peer, wantsList)
       return reply.isWhole || reply.isComplete ? reply : Promise.reject()
     }
@@ -91,7 +92,7 @@ export class Anchor {
       () => undefined
     )
     if (near?.isWhole) return near.isComplete
-    this.#failures++
+    this.#rotation++
     for (const contact of this.#wholeContacts().slice(0, MAX_REFERRALS)) this.#candidates.touch(...contact)
     let isComplete = near !== undefined
     const visited = new Set<string>()
@@ -118,12 +119,12 @@ export class Anchor {
     if (this.#peer !== undefined && all.includes(this.#peer)) return [this.#peer]
     const whole = all.filter((peer) => hasWholeView(membership.member(peer)))
     const peers = whole.length > 0 ? whole : all
-    const first = this.#failures % peers.length
+    const first = this.#rotation % peers.length
     return [...peers.slice(first), ...peers.slice(0, first)].slice(0, count)
   }
 
-  /** Dials the peer first if `addresses` are given. */
-  async #ask(peer: string, wantsList: boolean, addresses?: readonly string[]): Promise<Reply & { isWhole: boolean }> {
+  /** Asks one peer, and updates the anchor and the candidates from its reply. Dials it first if `addresses` are given. */
+  async #ask(peer: string, wantsList: boolean, addresses?: readonly string[]): Promise<Reply> {
     const { host, neighbours } = this.#c
     try {
       if (addresses !== undefined) {
@@ -131,13 +132,13 @@ export class Anchor {
         await host.dial(peer, { detour: true })
       }
       const reply = await this.#inquire(peer, wantsList)
-      const isWhole = reply.referrals[0]?.[0] === peer
+      const { isWhole } = reply
       if (!isWhole && this.#peer === peer) this.#peer = undefined
       if (!isWhole && wantsList && reply.isComplete) this.#candidates.delete(peer)
       for (const [other, known] of reply.referrals) if (other !== host.peer) this.#candidates.touch(other, known)
       if (isWhole && (!this.#isConnected || neighbours().includes(peer)))
         [this.#peer, this.#addresses] = reply.referrals[0]!
-      return { ...reply, isWhole }
+      return reply
     } catch (error) {
       this.#candidates.delete(peer)
       if (this.#peer === peer) this.#peer = undefined

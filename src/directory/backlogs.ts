@@ -68,12 +68,13 @@ export class Backlogs implements LinkHandler {
     return isListed
   }
 
+  /** An inquiry without a name requests the peer's list. No host provides the empty name, so that one gets only the referrals. */
   async #inquire(peer: string, wantsList: boolean): Promise<Reply> {
     const { hosts, referrals } = await this.#call(peer, wantsList ? undefined : '')
     const isListed = hosts !== undefined && hosts.length < MAX_HOSTS
     for (const [host, addresses] of isListed ? hosts : [])
       if (host !== this.#c.host.peer) this.#remembered.set(host, addresses)
-    return { referrals, isComplete: isListed || !wantsList }
+    return { isWhole: referrals[0]?.[0] === peer, referrals, isComplete: isListed || !wantsList }
   }
 
   /** Calls `found` for each host with a backlog that provides the name. Returns false if a connected host has not answered. */

@@ -80,7 +80,7 @@ export class StoredCopies {
   }
 
   /** Announces that the `stored/` entries list all local state that this writer still has. */
-  holdStatesAs(writer: number): void {
+  announceStateWriter(writer: number): void {
     if (writer !== this.#writer && this.#set(STATE_WRITER_KEY, writer)) this.#writer = writer
   }
 

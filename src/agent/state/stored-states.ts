@@ -23,7 +23,7 @@ export interface StoredStatesComponents {
   readonly store: () => Pick<Store, 'id' | 'durable' | 'full' | 'keys' | 'version' | 'writeLater'>
   readonly copies: Pick<
     StoredCopies,
-    'hold' | 'holdAt' | 'holdStatesAs' | 'release' | 'holderOf' | 'formerCopy' | 'revision'
+    'hold' | 'holdAt' | 'announceStateWriter' | 'release' | 'holderOf' | 'formerCopy' | 'revision'
   >
 }
 
@@ -89,8 +89,9 @@ export class StoredStates {
       this.version = membership.version
     }
     for (const agent of agents) this.announce(agent)
-    // Crowded views keep their records of deleted state. An agent's marker outlives its last key.
-    if (keys.length > 0 && store().durable) copies.holdStatesAs(this.#writer)
+    // Crowded views may still have records of state that this folder has deleted, and the announcement ends them.
+    // An agent's marker key outlives its state, so `keys` is empty only if the folder has never had any.
+    if (keys.length > 0 && store().durable) copies.announceStateWriter(this.#writer)
   }
 
   beginDrain(): void {
