@@ -22,9 +22,10 @@ const PUBSUB_WAYS = {
   direct: [],
   broadcast: [],
   log: [],
-  queue: [],
-  reliable: ['local', 'log'],
-  replicated: ['log', 'queue']
+  cursor: ['log'],
+  reader: ['log', 'cursor'],
+  queue: ['log', 'cursor'],
+  replicated: ['log', 'cursor', 'reader', 'queue']
 }
 
 /** Sub-folders, lowest first. None imports a later one. Entry points and shared types stay in the parent folder. */

@@ -29,7 +29,13 @@ import { LISTING_FRAME } from '../protocols/subscriber-listings/constants.ts'
 import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { PUBLISHING_KEY } from '../src/consensus/control-plane/ordered-readers.ts'
 import { groupEntry } from '../src/consensus/total-order/sequences.ts'
-import { CHANNELS_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest/interest-view.ts'
+import {
+  CHANNELS_KEY,
+  CLOSED_KEY,
+  CURSOR_PREFIX,
+  SUBSCRIPTION_PREFIX,
+  VACANCIES_KEY
+} from '../src/pubsub/interest/interest-view.ts'
 import { candidateKey, ORPHANS_KEY } from '../src/routing/core/placed-names.ts'
 import { agentKey } from '../src/routing/route-sync.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
@@ -99,7 +105,9 @@ describe('the documents', () => {
       OVERLAY_KEY,
       'load',
       `${SUBSCRIPTION_PREFIX}<id>`,
+      `${CURSOR_PREFIX}<id>`,
       CHANNELS_KEY,
+      CLOSED_KEY,
       VACANCIES_KEY,
       BACKLOGS_KEY,
       `${RATE_PREFIX}<id>`,

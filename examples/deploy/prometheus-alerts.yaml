@@ -123,7 +123,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.agent }}{{ $labels.queue }} has left a publication on {{ $labels.pattern }} unread for {{ $value | humanizeDuration }}."
-          description: Start or repair its subscriber before the publication is evicted. If it is retired, run `phoenix positions delete`.
+          description: Start or repair its subscriber before the publication expires or the position fills the log. If it is retired, run `phoenix positions delete`.
 
       - alert: PhoenixGroupWithoutLeader
         expr: max by (job, group) (phoenix_consensus_has_leader) == 0

@@ -16,7 +16,11 @@ export const DestinationKind = {
   /** `topic` and `reliable` together. */
   both: 4,
   /** `broadcast` and `reliable` together. */
-  broadcastBoth: 5
+  broadcastBoth: 5,
+  /** The listed hosts that were sent a publication over links. Only a dependency has this kind. */
+  linkRecipients: 6,
+  /** Like `linkRecipients`, for at-least-once streams. */
+  reliableRecipients: 7
 } as const
 export type DestinationKind = (typeof DestinationKind)[keyof typeof DestinationKind]
 
@@ -30,7 +34,7 @@ export type DeliveryPath = (typeof DeliveryPath)[keyof typeof DeliveryPath]
 
 /** Returns the delivery path. For a publication with two paths, returns the at-most-once one. */
 export function deliveryPathOf(kind: DestinationKind): DeliveryPath {
-  if (kind === DestinationKind.reliable) return DeliveryPath.reliable
+  if (kind === DestinationKind.reliable || kind === DestinationKind.reliableRecipients) return DeliveryPath.reliable
   return kind === DestinationKind.broadcast || kind === DestinationKind.broadcastBoth
     ? DeliveryPath.broadcast
     : DeliveryPath.link
@@ -38,7 +42,17 @@ export function deliveryPathOf(kind: DestinationKind): DeliveryPath {
 
 /** Whether a publication takes both an at-most-once and an at-least-once path. */
 export function isDualPath(kind: DestinationKind): boolean {
-  return kind >= DestinationKind.both
+  return kind === DestinationKind.both || kind === DestinationKind.broadcastBoth
+}
+
+/** Whether the destination is a list of hosts. See `recipients.ts`. */
+export function isRecipientList(kind: DestinationKind): boolean {
+  return kind >= DestinationKind.linkRecipients
+}
+
+/** Whether the destination is a topic whose publisher knows every recipient, which excludes broadcasts. */
+export function hasKnownRecipients(kind: DestinationKind): boolean {
+  return kind === DestinationKind.topic || kind === DestinationKind.reliable || kind === DestinationKind.both
 }
 
 /**
@@ -84,3 +98,22 @@ export const Kind = {
   /** Body: the query's token, time. */
   clockAnswer: 0x16
 } as const
+
+/**
+ * A recipient list is the destination of a dependency that names hosts instead of a topic. It concatenates a short tag
+ * for each host. A host that shares a recipient's tag waits needlessly until the producer fills the number.
+ */
+const TAG_LENGTH = 4
+/** Maximum hosts in one list. */
+export const MAX_RECIPIENTS = MAX_NAME_BYTES / TAG_LENGTH
+
+/** The last characters of a PeerId, which are uniformly distributed. */
+export function tagOf(peer: string): string {
+  return peer.slice(-TAG_LENGTH).padStart(TAG_LENGTH)
+}
+
+export function tagsIn(list: string): string[] {
+  const tags: string[] = []
+  for (let at = 0; at < list.length; at += TAG_LENGTH) tags.push(list.slice(at, at + TAG_LENGTH))
+  return tags
+}

@@ -41,7 +41,8 @@ export function writeDependency(out: Buffer, start: number, dependency: Dependen
 
 export function readDependency(cursor: Cursor): ReceivedDependency {
   const kind = cursor.varint()
-  if (kind > DestinationKind.broadcastBoth) throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
+  if (kind > DestinationKind.reliableRecipients)
+    throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
   const destination = readName(cursor)
   const producer = readName(cursor)
   return new ReceivedDependency(kind as DestinationKind, destination, producer, cursor.varint(), cursor.varint())

@@ -6,7 +6,7 @@ import { DeliveryPath, type DestinationKind } from './constants.ts'
 /** A causal predecessor: message `number`, which the producer sent to the destination. */
 export interface Dependency {
   readonly kind: DestinationKind
-  /** A PeerId, or a topic. */
+  /** A PeerId, a topic or a recipient list. */
   readonly destination: string
   /** A PeerId. */
   readonly producer: string

@@ -4,8 +4,8 @@ import { ByteReader, ByteWriter, concat } from '../envelope/bytes/bytes.ts'
 import * as b from '../envelope/control/binary-fields.ts'
 import { MeshError } from '../errors.ts'
 import { CHANNELS, MAX_ASKED, MAX_PEER_BYTES, MAX_REPAIR, MAX_SIGNATURE_BYTES, SIGNATURE_DOMAIN } from './constants.ts'
-import type { NumberedBatch, Packet, Repair, SignedPacket, Skip } from './messages.ts'
-import { ACKNOWLEDGEMENT, STREAM_ACK, SYNC } from './messages.ts'
+import type { Packet, Repair, SignedPacket, Skip } from './messages.ts'
+import { ACKNOWLEDGEMENT, SYNC } from './messages.ts'
 
 export { BatchWriter, isSameStamp, messagesOf, readBatch, SAME_STAMP } from './batch.ts'
 
@@ -100,28 +100,3 @@ export const { encode: encodeAcknowledgement, decode: decodeAcknowledgement } = 
 export const { encode: encodeSync, decode: decodeSync } = b.codecOf(SYNC)
 export const { encode: encodeRepair, decode: decodeRepair } = b.codecOf(REPAIR)
 export const { encode: encodeSkip, decode: decodeSkip } = b.codecOf(SKIP)
-export const { encode: encodeStreamAck, decode: decodeStreamAck } = b.codecOf(STREAM_ACK)
-
-export function encodeNumbered(numbered: NumberedBatch): Uint8Array {
-  const { epoch, stream, lowest, number, token, log, began, before, last, interest, numbers, batch } = numbered
-  const writer = new ByteWriter(batch.length + numbers.length + 64).number(epoch).number(stream).number(lowest)
-  writer.number(number).number(token).number(log).number(began).number(before)
-  return writer
-    .number(last - before)
-    .number(interest)
-    .bytes(numbers)
-    .raw(batch)
-    .finish()
-}
-
-/** `batch` is a view into `body`. */
-export function decodeNumbered(body: Uint8Array): NumberedBatch {
-  const reader = new ByteReader(body)
-  const [epoch, stream, lowest] = [reader.number(), reader.number(), reader.number()]
-  if (lowest === 0) throw new MeshError('ERR_MALFORMED', 'publish-subscribe: batch numbers must start at 1')
-  const [number, token] = [reader.number(), reader.number()]
-  const [log, began, before] = [reader.number(), reader.number(), reader.number()]
-  const last = before + reader.number()
-  const [interest, numbers] = [reader.number(), reader.bytes(body.length)]
-  return { epoch, stream, lowest, number, token, log, began, before, last, interest, numbers, batch: reader.rest() }
-}

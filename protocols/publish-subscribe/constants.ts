@@ -43,8 +43,9 @@ export const MAX_HISTORY_RUNS = 32
 export const MAX_BATCH_BYTES = 65_536
 /** Bounds the reader's work per batch. */
 export const MAX_BATCH_MESSAGES = 1_024
-/** The largest factor by which an at-least-once window grows on a long path. */
+/** The largest factor by which a link's window grows on a long path. */
 export const MAX_WINDOW_GROWTH = 4
+
 /** The heads that a compact batch, or a link, can refer to. */
 export const HEAD_SLOTS = 256
 /** The most that a compact batch may grow when its heads are written out. */
@@ -66,21 +67,12 @@ export const MAX_REPAIR = 64
 /** Separates these signatures from every other use of the host's key. */
 export const SIGNATURE_DOMAIN = 'phoenix-publish-subscribe-1:'
 
-/** In place of a publisher in a digest: asks which departed publishers the peer has read. */
-export const ANY_PUBLISHER = '*'
-
-/** Logs in one `departed` frame. */
-export const MAX_DEPARTED = 8_192
-
 /** The membership entry that lists a publisher's lasting backlogs of at-least-once queue groups. */
 export const BACKLOGS_KEY = 'queue-backlogs'
 /** Topics in one `missed` frame. */
 export const MAX_MISSED_TOPICS = 64
 /** A queue group's name has at most 128 UTF-16 units. */
 export const MAX_QUEUE_BYTES = 384
-
-/** Fits the name of a queue group or agent, also that of a gateway's caller. */
-export const MAX_WAIT_NAME_BYTES = 4_096
 
 /** Frame kinds. Counted frames stay in order; others may overtake them. */
 export const FRAME = {
@@ -96,26 +88,23 @@ export const FRAME = {
   skip: 0x14,
   acknowledgement: 0x15,
   repair: 0x16,
-  /** A numbered batch for at-least-once subscriptions. Counted. */
-  numbered: 0x17,
-  taken: 0x18,
-  /** Reads a log. Not counted: it waits for no credit. */
-  fetch: 0x19,
-  /** Part of a log. Counted. */
-  entries: 0x1a,
+  /** Log entries for the subscriptions that it names. Counted. */
+  entries: 0x17,
+  /** Acknowledgements and seeks. They return on the link that carried the entries. */
+  acks: 0x18,
+  /** Positions of cursors, answers to seeks, and gaps. Counted, so that they stay in order with the entries. */
+  notices: 0x19,
+  /** How far subscriptions are behind. Not counted, so that it passes a blocked link. */
+  backlogs: 0x1a,
+  /** Asks for notices. It is the only frame about cursors that a subscriber sends on its own link. */
+  asks: 0x1d,
   /** Work for a member of a queue group. Counted. */
   assign: 0x1b,
   report: 0x1c,
-  /** Answers a digest for `ANY_PUBLISHER`. Counted. */
-  departed: 0x1e,
   /** The kind of another counted frame, and its body as a compact batch. Counted. */
   compact: 0x1f,
-  /** Reports publications that the receiver will not get. Not counted, so that it passes a blocked link. */
+  /** Reports publications that a queue group will not get. Not counted, so that it passes a blocked link. */
   missed: 0x28,
-  /** Follows a wait of backpressure to find a deadlock. Not counted, for the same reason. */
-  probe: 0x29,
-  /** Answers a probe: lets one waiter publish beyond the window. */
-  pass: 0x2a,
   /** Asks for the receiver's steady time. Not counted, because any delay makes the answer less exact. */
   clockQuery: 0x2b,
   clockAnswer: 0x2c

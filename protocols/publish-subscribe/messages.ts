@@ -4,7 +4,10 @@ import * as b from '../envelope/control/binary-fields.ts'
 import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import type { RetryAdvice } from '../errors.ts'
 import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
-import { CHANNELS, MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
+import { CHANNELS, MAX_HISTORY_RUNS } from './constants.ts'
+
+/** The part that the messages of a batch or a log share. State machines pass it on without decoding it. */
+export type { Head } from '../envelope/header/head.ts'
 
 /** A message in a batch. The topic is separate, so receivers can filter without decoding. */
 export interface BatchMessage {
@@ -71,65 +74,6 @@ export interface Skip extends Omit<Repair, 'joined' | 'earliest'> {
   lost: number
 }
 
-/** A batch on an at-least-once stream. It is retransmitted until received and retained until taken. */
-export interface NumberedBatch {
-  /** The publisher's incarnation. */
-  epoch: number
-  /** Counts the streams that the publisher has begun in this epoch. */
-  stream: number
-  /** The lowest number that is still kept. */
-  lowest: number
-  /** Contiguous from 1. A number below `lowest` only requests an acknowledgement. */
-  number: number
-  /** 0 if no publish acknowledgement is requested. */
-  token: number
-  /** Epoch of the publisher's log. */
-  log: number
-  /** The last log sequence number before this incarnation. */
-  began: number
-  /** Earlier batches cover the matching log entries up to this number. */
-  before: number
-  /** This batch extends that coverage up to this number. */
-  last: number
-  /** Identifies the receiver's newest subscription known when the batch was built. */
-  interest: number
-  /** The messages' log sequence numbers as LEB128 deltas, starting from `before`. */
-  numbers: Uint8Array
-  batch: Uint8Array
-}
-
-export const STREAM_ACK = b.struct({
-  epoch: b.count,
-  stream: b.count,
-  /** All batches up to this number have arrived. */
-  received: b.count,
-  /** All batches up to this number were accepted by the queues. The rest apply back-pressure. */
-  taken: b.count
-})
-
-/** A cumulative acknowledgement of numbered batches. */
-export type StreamAck = b.Infer<typeof STREAM_ACK>
-
-const START_POSITION = b.indexed([
-  /** After `value` in `epoch`, or at the start if the epoch differs. */
-  'position',
-  /** At the oldest retained entry. */
-  'start',
-  /** After the newest entry. */
-  'now',
-  /** At the first entry published at or after `value`, in the publisher's wall-clock ms. */
-  'time',
-  /** At the number `value`. */
-  'sequence',
-  /** Grants more credit to an open reader that has received everything up to `value`. */
-  'more',
-  /** Requests the available range without opening a reader. */
-  'digest'
-])
-
-/** The position at which a log reader starts. */
-export type StartPosition = b.Infer<typeof START_POSITION>
-
 const LOG_MARK = b.struct({ run: b.count, sequence: b.count })
 export const LOG_HISTORY = b.list(LOG_MARK, MAX_HISTORY_RUNS)
 
@@ -141,31 +85,52 @@ export type LogHistory = readonly LogMark[]
 
 const CREATION = b.struct({ time: b.count, age: b.count })
 
-/** A subscription's creation in its node's steady time, and its age in ms when that node sent the fetch. */
+/** A subscription's creation in its node's steady time, and its age in ms when that node sent the seek. */
 export type Creation = Readonly<b.Infer<typeof CREATION>>
 
-export const FETCH = b.struct({
-  /** Reader id, chosen by the subscriber. */
-  reader: b.count,
-  /** Incremented whenever the reader is reopened. 0 closes it. */
-  turn: b.count,
-  /** Empty for the peer's own log. Otherwise selects its replica of that publisher's log. */
-  publisher: b.text(MAX_PEER_BYTES),
-  pattern: b.text(MAX_TOPIC_BYTES),
-  beginning: START_POSITION,
-  epoch: b.count,
+export const LOG_HEADER = b.struct({
+  /** Random for each process of the publisher. A subscription continues without a seek only within one session. */
+  session: b.count,
+  log: b.count,
+  /** Whether the log is on disk. */
+  isStored: b.flag,
+  /** The publisher is stopping, so subscriptions take their backlogs although their queues are full. */
+  isEnding: b.flag,
+  /** The latest runs of the log. */
+  history: LOG_HISTORY
+})
+export type LogHeader = Readonly<b.Infer<typeof LOG_HEADER>>
+
+export const NOTICE = b.struct({
+  id: b.count,
+  /**
+   * `at`: the cursor was acknowledged up to `after`, and has been sent everything up to `to`. `started` and `diverged`
+   * answer a seek, the latter if the log lacks entries that the subscription has seen. The others are gaps, which move
+   * the cursor from `after` to `to`.
+   */
+  kind: b.indexed(['at', 'started', 'diverged', 'evicted', 'retention', 'too-large']),
+  after: b.count,
+  to: b.count,
+  /** The entries in a gap, some of which may not have matched. 0 if unknown. */
+  messages: b.count
+})
+export type CursorNotice = Readonly<b.Infer<typeof NOTICE>>
+
+export const SEEK = b.struct({
+  id: b.count,
+  /**
+   * `position`: after `value` in the log `log`, or at the start of another log. `time` and `sequence`: at `value`.
+   * `creation`: where the log ended when the subscription was created.
+   */
+  start: b.indexed(['position', 'start', 'time', 'sequence', 'creation']),
   value: b.count,
-  /** Cumulative credit since the reader was last opened, in messages and bytes. */
-  messages: b.count,
-  bytes: b.count,
-  /** What the reader has seen of the log. With it, the answers have the log's history. */
-  history: b.optional(LOG_HISTORY),
-  /** The source leaves out the entries before it. */
+  log: b.count,
+  /** What the subscription has seen of that log. */
+  history: LOG_HISTORY,
   creation: b.optional(CREATION)
 })
-
-/** Opens a log reader or grants it more credit. */
-export type Fetch = b.Infer<typeof FETCH>
+/** Moves a cursor. It is the only repair. */
+export type Seek = Readonly<b.Infer<typeof SEEK>>
 
 /** A publication in a log. `time` is wall-clock ms. */
 export interface LogEntry {
@@ -185,32 +150,6 @@ export interface LogRecord extends LogEntry {
    */
   readonly distance?: number | undefined
 }
-
-/** All matching log entries in (`after`, `to`]. */
-export interface Entries {
-  reader: number
-  /** 0: no such reader is open here. */
-  turn: number
-  epoch: number
-  /** The oldest retained number, or `last + 1` if the log is empty. */
-  first: number
-  /** The newest number in the log. */
-  last: number
-  after: number
-  to: number
-  entries: LogEntry[]
-  /** The latest runs of the log, if the reader has sent its own and the source knows them. */
-  history?: LogHistory | undefined
-  /** The log lacks entries that the reader's history covers. */
-  diverged: boolean
-}
-
-const DEPARTED_LOG = b.struct({ publisher: b.text(MAX_PEER_BYTES), epoch: b.count, sequence: b.count })
-export const DEPARTED_LOGS = b.struct({ reader: b.count, logs: b.array(DEPARTED_LOG, MAX_DEPARTED) })
-
-/** The log of a publisher that is gone, and the position at which a subscriber began to read it. */
-export type DepartedLog = b.Infer<typeof DEPARTED_LOG>
-export type DepartedLogs = b.Infer<typeof DEPARTED_LOGS>
 
 const QUEUE_OUTCOME = b.indexed(['done', 'returned', 'failed', 'declined', 'held', 'interrupted', 'advised'])
 
@@ -273,29 +212,3 @@ export const QUEUE_REPORT = b.struct({
 
 /** From a member of a queue group to a publisher. */
 export type QueueReport = Readonly<b.Infer<typeof QUEUE_REPORT>>
-
-export interface WaitProbe {
-  /** What the sender waits for: its stream's window, link credit, a queue group's members, or work for its agent. */
-  via: 'stream' | 'link' | 'queue' | 'agent'
-  /** The name of that queue group or agent. */
-  name: string
-  /** The sender's number for the blocked publications, which a pass repeats. */
-  waiter: number
-  /** With `agent`: publications that were blocked more than this many ms ago are not waited for. */
-  maxAge: number
-  /** The node and the consumer that started the probe. Empty and 0 if a waiter did. */
-  initiator: string
-  consumer: number
-  /** Tells the initiator's probes apart. */
-  serial: number
-  /** The room that the initiating consumer had left. */
-  room: number
-  /** Whether some wait on the path is not certain. */
-  presumed: boolean
-}
-
-export interface WaitPass {
-  waiter: number
-  reason: 'progress' | 'cycle' | 'exhausted'
-  bytes: number
-}

@@ -55,8 +55,8 @@ export const OPERATIONS = {
     messages: f.count,
     bytes: f.count
   },
-  /** The body lists `WatchedPattern`s. */
-  watch: {},
+  /** The body lists `WatchedPattern`s. With a cursor in their place, it waits until the log no longer ends there. */
+  watch: { after: optionalCount, run: optionalCount },
   /** Acquires or renews a subscription's position. `generation` is that of the last reply, if any. */
   hold: { ...SUBSCRIPTION, member, generation: optionalCount },
   /** The body lists `EntryChange`s. */
@@ -84,9 +84,7 @@ export const OPERATIONS = {
   positions: { after: f.optional(f.string) },
   /** Creates a durable consumer without members, by default at the end of the log. */
   declare: { ...CONSUMER, after: optionalCount, since: optionalCount },
-  delete: CONSUMER,
-  /** Counts the consumer's retained publications up to `after`. */
-  skipped: { ...CONSUMER, after: f.count }
+  delete: CONSUMER
 }
 
 export type Call = CallsOf<typeof OPERATIONS>
@@ -100,6 +98,8 @@ export interface PublishReply {
   readonly queues: readonly (readonly [queue: string, pattern: string])[]
   /** The refused publications that would fit in a call without the others. */
   readonly again?: readonly number[]
+  /** The publications whose topics wait for a position to make room in the log, and that position's pattern. */
+  readonly later?: readonly (readonly [index: number, pattern: string])[]
 }
 
 /** `letters` are dead letter records, oldest first. `last` is the number of the newest match, or 0. */
@@ -168,8 +168,6 @@ export interface PullReply extends Cursor {
   readonly serial: number
   readonly assignments: readonly PulledAssignment[]
   readonly gap?: Gap | undefined
-  /** Where the group starts, if this call has created it. */
-  readonly start?: number | undefined
 }
 
 /** The position of a subscription with `durable: 'replicated'`, or of a queue group. */
@@ -202,8 +200,6 @@ export interface PositionsReply {
 export interface DeclareReply {
   /** False if the position existed. */
   readonly created: boolean
-  /** The retained matching publications before the start of a new position. */
-  readonly skipped: number
 }
 
 const cursors: b.BinaryField<readonly Cursor[]> = b.list(b.struct({ after: b.count, run: b.count }), MAX_ITEMS)

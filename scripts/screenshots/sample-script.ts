@@ -61,7 +61,7 @@ export async function summarizer(node: Node, sleep = realSleep): Promise<void> {
     handle: { parse: () => sleep(around(5)), embed: () => sleep(around(150)), store: () => sleep(around(10)) }
   })
   const read = async () => {
-    for await (const _ of agent.subscribe('trips.>')) await sleep(1_000)
+    for await (const _ of agent.subscribe('trips.>', { delivery: 'at-most-once' })) await sleep(1_000)
   }
   read().catch(() => {})
 }

@@ -22,8 +22,7 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'src/membership/join-diagnostics.ts': { MAX_OUTCOMES: 16 },
   'src/network/dialing/dialer.ts': { MAX_CACHED_IDS: 16 },
   'src/network/store-pruner.ts': { RECENT_PEERS: 16 },
-  'src/pubsub/log/core/cursor-expiry.ts': { MAX_CURSORS: 16 },
-  'src/pubsub/reliable/reliable-receiver.ts': { MAX_DORMANT: 16 },
+  'src/pubsub/reader/core/cursor-expiry.ts': { MAX_CURSORS: 16 },
   // These have an entry for each agent name, tenant or topic.
   'protocols/envelope/header/attribute-cache.ts': { MAX_SETS: 32 },
   'protocols/envelope/header/attributes.ts': { MAX_SLOTS: 8 },
@@ -31,7 +30,7 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'src/base/core/collections/working-set-cache.ts': { INITIAL_CAPACITY: 16 },
   'src/messaging/options/options-cache.ts': { MAX_KEYS: 32 },
   'src/pubsub/common/publishing.ts': { MAX_CACHED_SETS: 32 },
-  'src/pubsub/log/core/published-topics.ts': { MAX_TOPICS: 32 },
+  'src/pubsub/log/core/topic-index.ts': { MAX_TOPICS: 32, MAX_FAMILIES: 8 },
   'src/routing/core/router.ts': { MAX_ANNOUNCED: 64, MAX_DEPARTED: 16 },
   'src/routing/route-sync.ts': { MAX_LAST_PEERS: 64 },
   'src/security/keys/certificate-archive.ts': { expired: 32 },
@@ -40,7 +39,7 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'src/agent/handlers/run-history.ts': { MAX_REMEMBERED: 32 },
   'src/consensus/replica/types.ts': { snapshotEntries: 100, trailingEntries: 50 },
   'src/messaging/outgoing/sent-log.ts': { CAPACITY: 64 },
-  'src/pubsub/common/limits.ts': { 'recent: { messages': 128, 'replica: { messages': 32, topics: 32, publishers: 16 },
+  'src/pubsub/common/limits.ts': { 'recent: { messages': 128, topics: 32, publishers: 16 },
   'src/telemetry/node-tracer.ts': { CAPACITY: 32 }
 }
 

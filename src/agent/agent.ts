@@ -321,7 +321,11 @@ export class Agent {
    * node's disk, where durable and replaying subscriptions can read it. With `durable: 'replicated'`, it waits for a
    * majority of the control plane instead.
    *
-   * Rejects with `ERR_TIMEOUT` (the partial result is in `details.evidence`), `ERR_INVALID_TOPIC`,
+   * The call waits while a matching subscription's unread messages fill this node's log. It then rejects with
+   * `ERR_TIMEOUT`, and `details.subscription` describes that subscription.
+   *
+   * Also rejects with `ERR_TIMEOUT` if too few subscriptions are reached (the partial result is in `details.evidence`),
+   * and with `ERR_BACKPRESSURE`, `ERR_QUEUE_FULL`, `ERR_NOT_JOINED`, `ERR_INVALID_TOPIC`,
    * `ERR_INVALID_MESSAGE`, `ERR_CONFIG`, `ERR_NO_DATA_DIR`, `ERR_STORAGE`, `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM`.
    *
    * @example
@@ -369,10 +373,14 @@ export class Agent {
    * stopped, `from` replays earlier messages, and `queue` shares them among a group.
    *
    * A handler runs like one of `receive()`. Returning acknowledges the message. Throwing retries it, and after
-   * `limits.maxRetries` retries it becomes a dead letter. Missing messages raise the event `subscription-gap`.
+   * `limits.maxRetries` retries it becomes a dead letter. A gap becomes a dead letter too, and raises the event
+   * `subscription-gap`.
    *
-   * Without a handler, read the subscription with `for await`. With `delivery: 'at-least-once'`, reading the next message
-   * then acknowledges the previous one, and the loop throws `ERR_GAP` if messages are missing. See `Subscription`.
+   * Without a handler, read the subscription with `for await`. Reading the next message acknowledges the previous one,
+   * and the loop throws `ERR_GAP` if messages are missing. See `Subscription`.
+   *
+   * Both forms are at least once by default: a slow subscription's backlog waits in its publishers' logs. With
+   * `delivery: 'at-most-once'`, it drops messages instead.
    *
    * Throws `ERR_CONFIG`, `ERR_INVALID_TOPIC`, `ERR_LIMIT`, `ERR_NO_DATA_DIR` or `ERR_ALREADY_REGISTERED`.
    *

@@ -312,8 +312,9 @@ export interface SubscribeHandlerOptions extends SubscribeOptions, RetryOptions 
 }
 
 /**
- * A subscription that is read by a handler. `close()` and `unsubscribe()` first wait up to 25 s for running handlers. If
- * one of those calls them, they resolve at once and take effect when it has returned.
+ * A subscription that is read by a handler. `close()` and `unsubscribe()` first wait up to 25 s for the handler to finish
+ * the backlog that no successor would get, and otherwise reject with `ERR_ABANDONED`. If the handler itself calls them,
+ * they resolve at once and take effect when it has returned.
  */
 export interface HandlerSubscription extends Omit<Subscription, typeof Symbol.asyncIterator> {}
 

@@ -25,15 +25,15 @@ export interface MailboxLimits {
 }
 
 /**
- * How much of its publication log a node keeps for durable and replaying subscriptions. The largest topic loses its
- * oldest messages first. A node without a `dataDir` keeps at most 16,384 messages and 8 MiB in memory.
+ * The size of a node's publication log. `publish()` waits when a subscription's unread messages fill it. Without a
+ * `dataDir`, unread messages take at most 64 MiB, and the history for `from` is at most 16,384 messages and 8 MiB.
  */
 export interface RetentionLimits {
   /** Maximum messages. Default 10,000,000. */
   messages: number
-  /** Maximum bytes on disk, which may be exceeded by an eighth. Default 64 MiB. */
+  /** Maximum bytes, which a log on disk may exceed by an eighth. Default 64 MiB. */
   bytes: number
-  /** Maximum age in ms. Default 604,800,000 (7 days). */
+  /** Maximum age in ms, and how long a durable subscription that does not move holds the log. Default 604,800,000 (7 days). */
   age: number
 }
 
@@ -108,13 +108,13 @@ export interface Limits {
   /** The largest mesh in which every node connects to every other. Default 50, which makes 1,225 connections. */
   fullMesh: number
   /**
-   * Maximum agent instances on this node. Default 30,000. Peers accept 32,768 entries per node, counting agents and
-   * subscription patterns.
+   * Maximum agent instances on this node. Default 30,000. Peers accept 81,920 entries per node, counting agents and
+   * subscriptions.
    */
   agents: number
-  /** Maximum open subscriptions on this node. Default 10,000. */
+  /** Maximum open subscriptions on this node. Default 30,000. */
   subscriptions: number
-  /** A publication for up to this many peers is sent to each directly. For more, it is broadcast. Default 32. */
+  /** A topic is broadcast to its at-most-once subscriptions if more than this many peers have them. Default 32. */
   directFanout: number
   /** The default `timeout` of a request, to which a handler's `maxDuration` is added. Transfers do not count. Default 5,000 ms. */
   requestTimeout: number
@@ -159,7 +159,10 @@ export interface Limits {
   finishedJobBytes: number
   /** How long the control plane keeps a replicated publication. Default 604,800,000 ms (7 days). */
   topicRetention: number
-  /** Maximum size of the replicated publications, plus 2 KiB for each batch. The oldest are evicted. Default 1 GiB. */
+  /**
+   * The size of the replicated publications, plus 2 KiB for each batch. Beyond it, those that no position needs are
+   * evicted, and the topics of a position that fills it wait. Other positions may use a quarter more. Default 1 GiB.
+   */
   topicBytes: number
   /**
    * Maximum dead letters. Those of durable or delayed messages and of pipeline items are never evicted, and new work
@@ -263,7 +266,7 @@ const members = v.strictObject(
     members: v.optional(whole('members', 1, MAX_MEMBERS), MAX_MEMBERS),
     fullMesh: count('members', 50, 0),
     agents: count('agents', 30_000),
-    subscriptions: count('subscriptions', 10_000),
+    subscriptions: count('subscriptions', 30_000),
     directFanout: count('peers', 32, 0),
     requestTimeout: ms(5_000),
     deliveryTimeout: v.optional(whole('milliseconds', 1, MAX_TIMER)),

@@ -8,7 +8,7 @@ import { invalidOption } from '../base/core/option-errors.ts'
 import { covers, matches } from '../base/core/topic-pattern.ts'
 import { Draft, type MessageBuilder } from '../messaging/outgoing/message-builder.ts'
 import { agentOf, sourceOf } from '../messaging/source.ts'
-import { deliveryOf } from '../pubsub/common/options.ts'
+import { redeliversOnExit } from '../pubsub/common/options.ts'
 import type { SubscribeOptions } from '../pubsub/common/types.ts'
 import type { LocalSubscription } from '../pubsub/subscription/subscription.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
@@ -34,9 +34,11 @@ export function reportTopics(monitoring: Monitoring, components: Components): Re
     if (typeof pattern !== 'string' || !pattern.startsWith('phoenix.')) return undefined
     if (!TOPICS.some((topic) => matches(pattern, topic))) return undefined
     if (!RESERVED.some((reserved) => covers(reserved, pattern))) {
-      const isPlain = deliveryOf(options) === 'at-most-once' && !options.durable && options.queue === undefined
+      const isPlain = !redeliversOnExit(options) && options.queue === undefined
       const isAdmin = authority.check('admin', reader, host.peer).refusal === undefined
-      return isPlain && isAdmin ? feedOf(monitoring, components, reader, options) : undefined
+      return isPlain && isAdmin
+        ? feedOf(monitoring, components, reader, { ...options, delivery: 'at-most-once' })
+        : undefined
     }
     const refusal = authority.refusal('admin', reader, host.peer)
     if (refusal !== undefined) throw refusal
@@ -44,7 +46,7 @@ export function reportTopics(monitoring: Monitoring, components: Components): Re
       if (options[key]) throw invalidOption(key, `omitted for ${pattern}, because reports are live and at most once`)
     }
     // Gateways subscribe with `from`, and there is no log of reports to read.
-    return feedOf(monitoring, components, reader, { ...options, from: undefined, delivery: undefined })
+    return feedOf(monitoring, components, reader, { ...options, from: undefined, delivery: 'at-most-once' })
   }
 }
 

@@ -227,11 +227,6 @@ export function messageOf(event: NodeEvent): string {
         'replicated-log-unreadable: subscriptions get no replicated publications at present. They keep their positions ' +
         `and try again. ${event.code}: ${event.message}`
       )
-    case 'publications-skipped':
-      return (
-        `publications-skipped: the new position of "${event.owner}" on "${event.pattern}" starts after ${event.messages} ` +
-        "retained publications. To read them, delete the position and create it with from: 'start'."
-      )
     case 'subscription-failing': {
       const handler = `subscription-failing: the handler of agent "${event.owner}" for "${event.pattern}"`
       if (event.released) return `${handler} is no longer ${event.reason}.`

@@ -12,14 +12,13 @@ import { emptyStats } from './common/stats.ts'
 import { SteadyClock } from './common/steady-clock.ts'
 import { Transit } from './common/transit.ts'
 import type { PubSubComponents } from './common/types.ts'
-import { Deadlocks, type DeadlocksComponents } from './deadlocks.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
 import { InterestView } from './interest/interest-view.ts'
 import { PeerClocks } from './interest/peer-clocks.ts'
 import { Rendezvous, type RendezvousComponents } from './interest/rendezvous.ts'
 import { Publisher } from './publisher.ts'
 import { Backpressure } from './subscription/backpressure.ts'
-import { LocalSubscriptions } from './subscription/local-subscriptions.ts'
+import { LocalSubscriptions, SubscriptionIndex } from './subscription/local-subscriptions.ts'
 import { PublicationDispatcher } from './subscription/publication-dispatcher.ts'
 import { TopicRoutes, type TopicRoutesComponents } from './topic-routes.ts'
 import type { WayContext } from './way.ts'
@@ -28,7 +27,6 @@ import type { WayContext } from './way.ts'
 export interface ContextPorts extends Pick<TopicRoutesComponents, 'senders' | 'switched'> {
   readonly stopped: AbortSignal
   readonly rendezvous: Pick<RendezvousComponents, 'hasPublished' | 'channels' | 'released' | 'unserved'>
-  readonly deadlocks: Pick<DeadlocksComponents, 'consumers' | 'advanced'>
   linkWritable(): void
 }
 
@@ -41,7 +39,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const coalescer = new Coalescer(clock)
   const incidents = new IncidentReporter(components, stats, coalescer)
   const steady = new SteadyClock(clock)
-  const view = new InterestView(membership, steady, limits.patternsPerPeer, admission, links.reconnections)
+  const view = new InterestView(membership, steady, admission, links.reconnections)
   const transit: Transit = new Transit({
     ...components,
     isAbsent: view.isAbsent,
@@ -61,8 +59,6 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     dropped: (peer, reason) => incidents.undelivered(peer, reason)
   })
   const pressure: Backpressure = new Backpressure(clock, limits.stall, emit, () => publisher.pump())
-  const returnCredit = (peer: string): void => pressure.returnCredit(peer)
-  const deadlocks = new Deadlocks({ ...ports.deadlocks, self, clock, outbound, returnCredit })
   const publisher = new Publisher({
     self,
     clock,
@@ -74,7 +70,6 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     view,
     routes,
     rendezvous,
-    deadlocks,
     transit
   })
   return {
@@ -91,8 +86,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission, (peer) => incidents.overtaken(peer)),
     local: new LocalSubscriptions(limits.topics),
-    reliableLocal: new LocalSubscriptions(limits.topics),
-    pressure,
-    deadlocks
+    reliableLocal: new SubscriptionIndex(limits.topics),
+    pressure
   }
 }

@@ -6,6 +6,7 @@ import type { OrderingGroups } from '../consensus/total-order/types.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
 import type { MessageBuilder } from '../messaging/outgoing/message-builder.ts'
 import type { SentLog } from '../messaging/outgoing/sent-log.ts'
+import { sourceOf } from '../messaging/source.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
@@ -17,7 +18,7 @@ import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { provenMayPublish, topicAuthorizer } from './common/authorization.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import type { PublishedMessage } from './common/publishing.ts'
-import { numberPublication, publicationCodec } from './common/publishing.ts'
+import { encodeGap, numberPublication, publicationCodec } from './common/publishing.ts'
 import type { TopicAuthorizer } from './common/topic-authorizer.ts'
 import type { PubSubComponents, PubSubEvent, Replication } from './common/types.ts'
 import { PubSub } from './pubsub.ts'
@@ -82,6 +83,10 @@ export function createPublishSubscribe(config: Config, components: Components): 
     published: (message, result) => components.sent.published((message as PublishedMessage).draft, result),
     deadLetter: (reader, bytes, error, attempts) =>
       letters.addPublication(reader, decoder.decode(bytes), error, attempts),
+    deadGap: (reader, pattern, error) => {
+      const bytes = encodeGap(components.messageBuilder, sourceOf(host.peer, reader.agent), pattern, error)
+      return letters.addPublication(reader, decoder.decode(bytes), error, 0)
+    },
     overflow: subscriptionOverflow({
       self: host.peer,
       lineage,

@@ -3,17 +3,17 @@
 import { encodeSync } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
 import type { BroadcastPublisher } from './broadcast/broadcast-publisher.ts'
-import type { LogWay } from './log/log-way.ts'
 import type { QueueWay } from './queue/queue-way.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
+import type { Subscriptions } from './subscriptions.ts'
 import type { Way, WayContext } from './way.ts'
 
 export interface DrainComponents extends WayContext {
   readonly ordered: OrderedPublisher | undefined
   readonly ways: readonly Way[]
   readonly broadcastPublisher: Pick<BroadcastPublisher, 'resendTails'>
-  readonly logs: Pick<LogWay, 'reportHead'>
+  readonly subscriptions: Pick<Subscriptions, 'all'>
   readonly queue: Pick<QueueWay, 'leave' | 'drain' | 'busy' | 'dispatcher'>
   readonly replicated: Pick<ReplicatedWay, 'finish' | 'busy'>
 }
@@ -22,6 +22,7 @@ const POLL_MS = 5
 const SYNC_TIMEOUT_MS = 2_000
 /** Bounds the connections that a stopping node opens in a large mesh. */
 const MAX_DIALS = 64
+const HEIRS = 3
 
 /** Graceful shutdown of publish-subscribe: gets what this node has published to the connected subscribers. */
 export class Drain {
@@ -48,7 +49,7 @@ export class Drain {
   }
 
   get #unhandled(): number {
-    return this.#c.reliableLocal.all().reduce((sum, { unhandled }) => sum + unhandled, 0)
+    return this.#c.subscriptions.all().reduce((sum, { unhandled }) => sum + unhandled, 0)
   }
 
   /** The number of at-least-once publications that the stop has lost. It is complete once the ways have stopped. */
@@ -83,6 +84,7 @@ export class Drain {
         if (!wasBusy && !this.busy) return
       } else if (this.busy) {
         queue.drain()
+        for (const one of this.#c.subscriptions.all()) if (one.unhandled > 0) one.finishBacklog().catch(() => {})
         await this.#pause()
       } else return
     }
@@ -95,18 +97,15 @@ export class Drain {
   }
 
   async #flush(): Promise<void> {
-    const { view, outbound, publisher, broadcastPublisher, logs } = this.#c
+    const { view, outbound, publisher, broadcastPublisher } = this.#c
     while (this.#c.rendezvous.isHolding) await this.#pause()
     publisher.flush()
-    await logs.reportHead()
-    // Log readers are not announced. A peer's answer to a sync follows the fetches that it sent on meeting this node.
-    const met = this.#sync(view.newest(MAX_DIALS))
-    await this.#awaitSent()
-    await met
     await this.#awaitSent()
     const tails = await broadcastPublisher.resendTails(MAX_DIALS, (peer) => view.knows(peer))
     await Promise.all(tails.map(({ peer, channel, number }) => this.#sync([peer], channel, number)))
-    await this.#sync(outbound.peers)
+    // A backlog without a member is reported to a peer, which tells the group's next member.
+    const hasBacklog = this.#c.queue.dispatcher.backlogs().some(([, messages]) => messages > 0)
+    await this.#sync([...outbound.peers, ...(hasBacklog ? view.newest(HEIRS) : [])])
   }
 
   /** Waits until nothing is left to send, or until the remainder has neither shrunk nor travelled for `limits.stall` ms. */

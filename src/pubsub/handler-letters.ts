@@ -12,15 +12,16 @@ import type { OpenSubscription } from './subscription/open-subscription.ts'
 import { ReliableSubscription } from './subscription/reliable-subscription.ts'
 import type { WayContext } from './way.ts'
 
-export interface HandlerLettersComponents extends Pick<WayContext, 'limits' | 'clock' | 'emit' | 'deadLetter'> {
+export interface HandlerLettersComponents
+  extends Pick<WayContext, 'limits' | 'clock' | 'emit' | 'deadLetter' | 'deadGap'> {
   readonly groups: Pick<ReplicatedWay, 'keepLetter'>
 }
 
 /** The topics group keeps a letter if it keeps both the publication and the reader's position. This node keeps the others. */
 export class HandlerLetters {
   readonly #c: HandlerLettersComponents
-  /** The open subscriptions that have a handler. */
-  readonly #readers = new Map<OpenSubscription, LetterReader>()
+  /** The open subscriptions that have a handler, by pattern and agent, and then by name or number. */
+  readonly #readers = new Map<string, Map<string | number, OpenSubscription>>()
 
   constructor(components: HandlerLettersComponents) {
     this.#c = components
@@ -29,23 +30,26 @@ export class HandlerLetters {
   attach(subscription: OpenSubscription, { queue, name, durable }: SubscribeOptions): void {
     const { owner: agent, pattern, signal } = subscription
     // The lowest free number is the same after a restart, if the program subscribes in the same order.
-    const used = new Set(this.#named({ agent, pattern }).map(([, reader]) => reader.subscription))
+    const key = `${pattern} ${agent}`
+    const readers = this.#readers.get(key) ?? new Map()
     let number = 0
-    while (used.has(number)) number++
+    while (readers.has(number)) number++
     const reader = queue === undefined ? { agent, pattern, subscription: name ?? number } : { agent: queue }
-    this.#readers.set(subscription, reader)
-    signal.addEventListener('abort', () => this.#readers.delete(subscription))
+    if (queue === undefined) {
+      this.#readers.set(key, readers.set(name ?? number, subscription))
+      signal.addEventListener('abort', () => {
+        if (readers.get(name ?? number) === subscription) readers.delete(name ?? number)
+        if (readers.size === 0 && this.#readers.get(key) === readers) this.#readers.delete(key)
+      })
+    }
     // A named subscription keeps its position, and therefore its id, when its pattern changes.
     const own = name === undefined ? [agent, pattern, number] : [agent, name, durable]
     subscription.policy = {
       id: JSON.stringify(queue === undefined ? own : [queue]),
       maxRetries: this.#c.limits.queue.maxRetries,
-      giveUp: (...failure) => this.#keep(subscription, reader, ...failure)
+      giveUp: (...failure) => this.#keep(subscription, reader, ...failure),
+      keepGap: async (error) => this.#c.deadGap?.(reader, pattern, error)
     }
-  }
-
-  #named({ agent, pattern }: LetterReader): IteratorObject<[OpenSubscription, LetterReader]> {
-    return this.#readers.entries().filter(([, one]) => one.agent === agent && one.pattern === pattern)
   }
 
   async #keep(
@@ -67,7 +71,7 @@ export class HandlerLetters {
 
   /** Resolves once the subscription's handler has processed the publication. */
   async replay(reader: LetterReader, message: WireMessage): Promise<void> {
-    const [subscription] = this.#named(reader).find(([, one]) => one.subscription === reader.subscription) ?? []
+    const subscription = this.#readers.get(`${reader.pattern} ${reader.agent}`)?.get(reader.subscription!)
     const ended = new AbortController()
     await replayTo(reader, message, this.#c.clock.now(), (publisher, topic, bytes, settled) => {
       if (!(subscription instanceof ReliableSubscription)) return settled('dropped')

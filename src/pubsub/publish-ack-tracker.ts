@@ -11,20 +11,19 @@ import type { PublishResult } from '../messaging/types.ts'
 import { isOrdered } from './common/options.ts'
 import type { Publication } from './common/publication.ts'
 import type { PublishOptions } from './common/types.ts'
-import type { LogServer } from './log/log-server.ts'
+import type { Cursor } from './cursor/core/cursor.ts'
+import type { Cursors } from './cursor/cursors.ts'
+import { isInHandler } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
-import type { ReliablePublisher } from './reliable/reliable-publisher.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
 import type { WayContext } from './way.ts'
 
 export interface PublishAckTrackerComponents extends WayContext {
   ordered: OrderedPublisher | undefined
-  /** Log readers count as subscriptions. */
-  logServer: LogServer
+  cursors: Cursors
   replicated: Pick<ReplicatedWay, 'topics'>
   queues: Pick<QueueDispatcher, 'subscribers'>
-  streams: Pick<ReliablePublisher, 'isSending'>
 }
 
 /** Counts from the last progress of the publication, or of those that it waits behind. */
@@ -50,6 +49,7 @@ export class PublishAckTracker {
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const publication = publisher.encode(message)
     const { topic } = publication
+    publication.isFromHandler = isInHandler()
     if (!membership.isJoined && !isOrdered(message) && options.durable !== 'replicated')
       publication.awaitsJoin = target === 'known' ? 'always' : 'first'
     const wanted = target === 'known' ? 0 : target
@@ -97,7 +97,14 @@ export class PublishAckTracker {
   #known(topic: string): number {
     // Subscribers outside the view become known once they are asked for.
     this.#c.rendezvous.holds(topic)
-    return this.#c.publisher.known(topic) + this.#present(this.#c.logServer.wanting(topic)).length
+    return (
+      this.#c.publisher.known(topic) + this.#cursorsOf(topic).filter((one) => !this.#c.cursors.isCounted(one)).length
+    )
+  }
+
+  #cursorsOf(topic: string): Cursor[] {
+    const { table, isPresent } = this.#c.cursors
+    return table.match(topic).filter(isPresent)
   }
 
   #present<T extends { peer: string }>(readers: readonly T[]): T[] {
@@ -128,7 +135,9 @@ export class PublishAckTracker {
   ): Promise<void> {
     const { acknowledgements, view, self, ordered, links, host, clock } = this.#c
     const { topic } = publication
-    const interested = [...this.#present(view.table.match(topic)), ...view.reliableOf(topic)].map(({ peer }) => peer)
+    const interested = [...this.#present(view.table.match(topic)), ...this.#c.cursors.subscribedPeers(topic)].map(
+      ({ peer }) => peer
+    )
     const peers = new Set([self, ...interested])
     let left = peers.size
     const token = acknowledgements.ask(peers, (peer, many) => reach.onAcknowledged(peer, many, --left))
@@ -163,47 +172,55 @@ export class PublishAckTracker {
     wantsKnown: boolean
   ): Promise<void> {
     const { topic } = publication
-    const { acknowledgements, publisher, view, self, logServer, transit, streams } = this.#c
+    const { acknowledgements, publisher, view, self, cursors, transit, clock } = this.#c
     let left = 0
     const onAcknowledged = (peer: string, subscribers: number) => reach.onAcknowledged(peer, subscribers, --left)
     const assign = (): void => {
       const once = this.#present(view.table.match(topic)).map(({ peer }) => peer)
-      const reliable = view.reliableOf(topic).map(({ peer }) => peer)
-      left = once.length + reliable.length
-      if (wantsKnown) reach.wanted = publisher.known(topic, publication.ways) + publication.local
+      const counted = cursors.table.match(topic).filter(cursors.isCounted)
+      // A subscription on this node has the publication once it is dispatched.
+      readers = (wantsKnown ? counted : this.#cursorsOf(topic)).filter((one) => !(one.local && cursors.isCounted(one)))
+      left = once.length + readers.length
+      const early = publication.ways === undefined ? 0 : readers.length + publication.local
+      if (wantsKnown) reach.wanted = publisher.known(topic, publication.ways) + early
       tokens.once = acknowledgements.ask(once, onAcknowledged)
-      tokens.reliable = acknowledgements.ask(reliable, onAcknowledged)
     }
-    const tokens = { once: 0, reliable: 0, assign }
+    const tokens = { once: 0, assign }
+    let readers: Cursor[] = []
     let unwatch: (() => void) | undefined
     reach.transfer = {
       timeLeft: () => publisher.timeLeftFor(publication, ms),
-      describe: () => transit.describe(publisher.awaited(publication))
+      describe: () => publisher.describeWait(publication).text
     }
     try {
       const dispatched = await Promise.race([publisher.submit(publication, tokens, options, ms), reach.settled.promise])
       if (!('local' in dispatched)) return
-      const readers = this.#present(logServer.wanting(topic))
-      left += readers.length
       const timeLeft = transit.wait(ms)
-      const asked = (): string[] => [tokens.once, tokens.reliable].flatMap((token) => acknowledgements.pending(token))
-      const unsent = (): string[] => [
-        ...asked().filter((peer) => streams.isSending(peer, tokens.reliable)),
-        ...logServer.sending(readers, dispatched.sequence)
+      const lacking = (): Cursor[] => readers.filter(({ received }) => received < dispatched.sequence)
+      const asked = (): string[] => [
+        ...acknowledgements.pending(tokens.once),
+        ...lacking().map(({ owner }) => owner.peer)
       ]
+      // A subscription that is working off a backlog is making progress towards the publication.
+      const movedAt = (): number =>
+        lacking().reduce((latest, one) => Math.max(latest, one.movedAt), Number.NEGATIVE_INFINITY)
+      const unsent = (): string[] =>
+        lacking().flatMap(({ state, received, sent, owner }) =>
+          state === 'behind' || received < sent ? [owner.peer] : []
+        )
       reach.transfer = {
-        timeLeft: () => Math.max(timeLeft(asked()), transit.timeLeftToSend(unsent(), ms)),
-        describe: () => transit.describe([...asked(), ...unsent()], publication.size)
+        timeLeft: () =>
+          Math.max(timeLeft(asked()), transit.timeLeftToSend(unsent(), ms), movedAt() + ms - clock.monotonic()),
+        describe: () => transit.describe(asked(), publication.size)
       }
       reach.sent(self, dispatched.local + dispatched.groups, dispatched.path, left)
-      unwatch = logServer.watch(readers, dispatched.sequence, (peer) => onAcknowledged(peer, 1))
+      unwatch = cursors.watch(readers, dispatched, onAcknowledged)
       await reach.settled.promise
     } finally {
       unwatch?.()
       // The publication may still be waiting, and must not ask anyone after this.
       tokens.assign = () => {}
       acknowledgements.forget(tokens.once)
-      acknowledgements.forget(tokens.reliable)
     }
   }
 }

@@ -5,8 +5,7 @@ import { Shares } from '../base/core/flow/fair-share.ts'
 
 export interface BufferedPublish {
   topic: string
-  /** Set if a subscription's handler has made it. */
-  handler?: string | undefined
+  isFromHandler: boolean
   size: number
   canResume(): boolean
   /** Dispatches the message. */
@@ -14,7 +13,11 @@ export interface BufferedPublish {
   fail(error: unknown): void
 }
 
-/** Each topic has an independent FIFO queue. All share one byte limit, with a reserve for the topics that use little. */
+/**
+ * Each topic has a FIFO queue, and another for the publications of handlers. A handler may be working off the backlog
+ * that blocks the others, so it must not wait behind them. All queues share one byte limit, with a reserve for those that
+ * use little.
+ */
 export class PublishBuffer {
   readonly #limit: number
   readonly #topics = new Map<string, Set<BufferedPublish>>()
@@ -28,28 +31,32 @@ export class PublishBuffer {
     return this.#topics.values().reduce((sum, queue) => sum + queue.size, 0)
   }
 
-  holds(topic: string): boolean {
-    return this.#topics.size > 0 && this.#topics.has(topic)
+  /** Whether a publication has to wait behind earlier ones. */
+  holds(topic: string, isFromHandler = false): boolean {
+    if (this.#topics.size === 0) return false
+    return this.#topics.has(ownerOf({ topic, isFromHandler: true })) || (!isFromHandler && this.#topics.has(topic))
   }
 
   /** Throws `ERR_QUEUE_FULL` at the limit. An empty buffer accepts any size. */
-  enter(waiting: BufferedPublish): void {
+  enter(waiting: BufferedPublish, describe: () => { text: string; details: Record<string, unknown> }): void {
     if (this.#bytes.total > 0 && !this.#bytes.fits(this.#limit, ownerOf(waiting), waiting.size)) {
+      const { text, details } = describe()
       throw new MeshError(
         'ERR_QUEUE_FULL',
-        `${this.#bytes.total} bytes of publications are already waiting for slow subscribers. Await publish() before publishing more.`
+        `${this.#bytes.total} bytes of publications are already waiting for slow subscribers. Await publish() before publishing more.${text}`,
+        { details }
       )
     }
     this.#bytes.add(ownerOf(waiting), waiting.size)
-    this.#topics.set(waiting.topic, (this.#topics.get(waiting.topic) ?? new Set()).add(waiting))
+    this.#topics.set(ownerOf(waiting), (this.#topics.get(ownerOf(waiting)) ?? new Set()).add(waiting))
   }
 
   /** Does nothing if the publication has already left. */
   cancel(waiting: BufferedPublish): void {
-    const queue = this.#topics.get(waiting.topic)
+    const queue = this.#topics.get(ownerOf(waiting))
     if (!queue?.delete(waiting)) return
     this.#bytes.add(ownerOf(waiting), -waiting.size)
-    if (queue.size === 0) this.#topics.delete(waiting.topic)
+    if (queue.size === 0) this.#topics.delete(ownerOf(waiting))
   }
 
   /** Dispatches the publications of unblocked topics. */
@@ -73,7 +80,6 @@ export class PublishBuffer {
   }
 }
 
-/** A burst must not take the room of the handler that is working it off. */
-function ownerOf({ topic, handler }: BufferedPublish): string {
-  return handler ?? topic
+function ownerOf({ topic, isFromHandler }: Pick<BufferedPublish, 'topic' | 'isFromHandler'>): string {
+  return isFromHandler ? `handlers ${topic}` : topic
 }

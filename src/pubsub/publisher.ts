@@ -15,14 +15,11 @@ import type { PubSubStats } from './common/stats.ts'
 import type { Transit } from './common/transit.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
 import { explainRoute, type ReaderLists, type RouteExplanation } from './core/explain.ts'
-import { weightOf } from './core/waits.ts'
-import type { Deadlocks } from './deadlocks.ts'
 import type { InterestView } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
 import { OutageGate } from './outage-gate.ts'
 import { type BufferedPublish, PublishBuffer } from './publish-buffer.ts'
-import type { BlockedPublication } from './publish-waiter.ts'
-import type { TopicRoute, TopicRoutes, WaySender } from './topic-routes.ts'
+import type { Blocker, TopicRoute, TopicRoutes, WaySender } from './topic-routes.ts'
 
 export interface PublisherComponents {
   readonly self: string
@@ -35,16 +32,20 @@ export interface PublisherComponents {
   readonly view: Pick<InterestView, 'partial' | 'hasAbsent'>
   readonly routes: TopicRoutes
   readonly transit: Transit
-  readonly deadlocks: Deadlocks
   readonly rendezvous: Pick<Rendezvous, 'awaitsListed' | 'join'>
 }
 
 /** Estimated memory overhead of a buffered publication. */
 const WAITING_OVERHEAD = 128
-/** A publication that waits for the join takes the local ways at once, and the others afterwards. */
-const LOCAL_WAYS: readonly WayName[] = ['local', 'reliable-local']
-const OTHER_WAYS: readonly WayName[] = ['log', 'direct', 'broadcast', 'reliable', 'queue']
+/**
+ * A publication that waits for the join, and has a subscriber on this node, is logged and delivered here at once. The
+ * cursors of other nodes get it from the log.
+ */
+const LOCAL_WAYS: readonly WayName[] = ['log', 'push', 'local-cursors', 'local']
+const OTHER_WAYS: readonly WayName[] = ['direct', 'broadcast', 'queue']
 const OUTAGE_POLL_MS = 250
+/** How long a publication waits for a subscription that makes no progress, by default. */
+const BLOCKED_TIMEOUT_MS = 60_000
 
 /** Encodes each message once for all local and remote receivers, and sends batches at the end of the event-loop iteration. */
 export class Publisher {
@@ -87,7 +88,6 @@ export class Publisher {
     const { codec, limits, order } = this.#c
     const ordered = order !== undefined && message.guarantee?.ordering === 'causal'
     const publication = new Publication(topic, codec.encode(message, scratch), ordered)
-    publication.source = message.source
     if (publication.size > limits.messageBytes) {
       throw new MeshError(
         'ERR_MESSAGE_TOO_LARGE',
@@ -171,14 +171,23 @@ export class Publisher {
 
   /** Returns how long a blocked publication may go on waiting under a default `timeout`. */
   timeLeftFor(publication: Publication, timeout: number): number {
+    const blocker = blockerOf(this.#routeOf(publication), publication)
     return (
+      Math.max(0, (blocker?.movedAt ?? Number.NEGATIVE_INFINITY) + timeout - this.#c.clock.monotonic()) ||
       this.#c.transit.timeLeftToSend(this.awaited(publication), timeout) ||
       this.outages.timeLeft(this.#routeOf(publication)) ||
       (this.#c.view.hasAbsent && this.#c.rendezvous.join.holds(publication) ? OUTAGE_POLL_MS : 0)
     )
   }
 
-  /** Ends a publication's wait for the join. This node's queue groups and log readers still get it. */
+  /** Says what a blocked publication waits for. The text is empty or starts with a space. */
+  describeWait(publication: Publication): { text: string; details: Record<string, unknown> } {
+    const blocker = blockerOf(this.#routeOf(publication), publication)
+    if (blocker === undefined) return { text: this.#c.transit.describe(this.awaited(publication)), details: {} }
+    return { text: ` ${blocker.cause}`, details: { subscription: blocker.details } }
+  }
+
+  /** Ends a publication's wait for the join. This node's queue groups and durable subscriptions still get it. */
   release(publication: Publication): void {
     publication.awaitsJoin = 'over'
     this.pump()
@@ -194,13 +203,22 @@ export class Publisher {
 
   /** Returns whether the local subscribers can take the publication now, ahead of the other ways. */
   #maySplit(publication: Publication): boolean {
-    const { legs } = this.#c.routes.of(publication.topic, LOCAL_WAYS)
-    return this.#owedLocally === 0 && legs.every(({ sender, targets }) => sender.canTake(targets, publication))
+    const route = this.#c.routes.of(publication.topic, LOCAL_WAYS)
+    const isLocal = ({ sender, targets }: TopicRoute['legs'][number]): boolean =>
+      sender.name.startsWith('local') && sender.subscribers!(targets) > 0
+    if (this.#owedLocally > 0 || this.#c.order?.full || !route.legs.some(isLocal)) return false
+    return route.steps.every(({ sender, targets }) => sender.canTake(targets, publication))
   }
 
-  /** Throws `ERR_NOT_JOINED`. */
+  /** Throws `ERR_NOT_JOINED` or `ERR_STORAGE`. */
   #tryDispatch(route: TopicRoute, publication: Publication): boolean {
-    if (this.#buffer?.holds(route.topic) || !this.#canSend(route, publication)) return false
+    const refusal = refusalOf(route)
+    if (refusal !== undefined) throw refusal
+    if (this.#buffer?.holds(route.topic) || !this.#canSend(route, publication)) {
+      publication.isFromHandler ||= isInHandler()
+      if (!publication.isFromHandler || this.#buffer?.holds(route.topic, true)) return false
+      if (!this.#canSend(route, publication)) return false
+    }
     if (this.#isInVain(route, publication)) throw this.#c.membership.notJoined()
     this.#dispatch(route, publication)
     return true
@@ -222,34 +240,36 @@ export class Publisher {
   #dispatch(route: TopicRoute, publication: Publication): Publication {
     this.dispatched++
     publication.tokens?.assign?.()
-    this.#c.stats.published++
+    if (!publication.isForQueues) this.#c.stats.published++
+    this.#add(route, publication)
+    return publication
+  }
+
+  #add(route: TopicRoute, publication: Publication): void {
     for (const { sender, targets } of route.steps) sender.add(targets, publication)
     if (route.flushNumber !== this.#flushNumber) this.#scheduleFlush(route)
-    return publication
   }
 
   /** Throws `ERR_BACKPRESSURE`, `ERR_NOT_JOINED` or `ERR_QUEUE_FULL`. */
   #wait(
-    route: TopicRoute,
+    _route: TopicRoute,
     publication: Publication,
     options: PublishOptions,
     defaultTimeout?: number
   ): Promise<Publication> {
-    const { clock, limits, deadlocks, transit, membership, rendezvous, routes } = this.#c
+    const { clock, limits, membership, rendezvous, routes } = this.#c
     const { topic, size } = publication
     const isUnjoined = publication.awaitsJoin !== undefined
     if (options.timeout === 0) {
       if (rendezvous.join.holds(publication)) throw membership.notJoined()
-      throw new MeshError(
-        'ERR_BACKPRESSURE',
-        `The publication to "${topic}" would have to wait for subscribers that apply backpressure. Retry later or pass a timeout above 0.`
-      )
+      const { text, details } = this.describeWait(publication)
+      const message = `The publication to "${topic}" would have to wait for subscribers that apply backpressure. Retry later or pass a timeout above 0.${text}`
+      throw new MeshError('ERR_BACKPRESSURE', message, { details })
     }
-    const { timeout = defaultTimeout ?? blockTimeoutOf(route, publication), signal } = options
+    const { timeout = defaultTimeout ?? BLOCKED_TIMEOUT_MS, signal } = options
     publication.keep()
     const { promise, resolve, reject } = Promise.withResolvers<Publication>()
     const buffer = (this.#buffer ??= new PublishBuffer(limits.waitingBytes))
-    const waiter = deadlocks.waiterOf(publication.source, currentRun())
     const isSplit = isUnjoined && this.#maySplit(publication)
     let hasLeft = false
     const leave = (): void => {
@@ -258,55 +278,50 @@ export class Publisher {
       if (!isSplit) this.#owedLocally--
       if (isUnjoined) rendezvous.join.waiting--
       buffer.cancel(waiting)
-      waiter.delete(waiting)
     }
     const cancel = (error: unknown): void => {
       leave()
       reject(error)
     }
-    const waiting: BufferedPublish & BlockedPublication = {
+    const waiting: BufferedPublish = {
       topic,
-      handler: waiter.origin.handler,
+      isFromHandler: publication.isFromHandler,
       size: size + WAITING_OVERHEAD,
-      weight: weightOf(size),
-      obstacles: () =>
-        this.#routeOf(publication).legs.flatMap(
-          ({ sender, targets }) => sender.obstacles?.(targets, publication) ?? []
-        ),
-      canResume: (forced: boolean = false) => {
-        publication.forced = forced
-        return this.#canSend(this.#routeOf(publication), publication)
+      canResume: () => {
+        const current = this.#routeOf(publication)
+        return refusalOf(current) !== undefined || this.#canSend(current, publication)
       },
       resume: () => {
         leave()
         const current = this.#routeOf(publication)
-        if (this.#isInVain(current, publication)) reject(membership.notJoined())
+        const refusal =
+          refusalOf(current) ?? (this.#isInVain(current, publication) ? membership.notJoined() : undefined)
+        if (refusal !== undefined) reject(refusal)
         else resolve(this.#dispatch(current, publication))
       },
       fail: cancel
     }
-    buffer.enter(waiting)
+    buffer.enter(waiting, () => this.describeWait(publication))
     if (isUnjoined) rendezvous.join.waiting++
     if (isSplit) {
       publication.ways = OTHER_WAYS
-      for (const { sender, targets } of routes.of(topic, LOCAL_WAYS).legs) sender.add(targets, publication)
+      this.#add(routes.of(topic, LOCAL_WAYS), publication)
     } else this.#owedLocally++
-    const expire = () =>
-      cancel(
-        rendezvous.join.holds(publication)
-          ? membership.notJoined()
-          : new MeshError(
-              'ERR_TIMEOUT',
-              `The publication to "${topic}" timed out after waiting ${timeout} ms for subscribers that apply backpressure.${transit.describe(this.awaited(publication))}`
-            )
-      )
-    const timeLeft = (): number => (options.timeout === undefined ? this.timeLeftFor(publication, timeout!) : 0)
-    const timer = timeout === undefined ? undefined : afterTimeLeft(clock, timeout, timeLeft, expire)
+    const expire = (): void => {
+      if (rendezvous.join.holds(publication)) {
+        cancel(membership.notJoined())
+        return
+      }
+      const { text, details } = this.describeWait(publication)
+      const message = `The publication to "${topic}" timed out after waiting ${timeout} ms for subscribers that apply backpressure.${text}`
+      cancel(new MeshError('ERR_TIMEOUT', message, { details }))
+    }
+    const timeLeft = (): number => (options.timeout === undefined ? this.timeLeftFor(publication, timeout) : 0)
+    const timer = afterTimeLeft(clock, timeout, timeLeft, expire)
     const abort = () => cancel(new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: signal?.reason }))
     signal?.addEventListener('abort', abort, { once: true })
-    deadlocks.block(waiter, waiting)
     return promise.finally(() => {
-      timer?.cancel()
+      timer.cancel()
       signal?.removeEventListener('abort', abort)
     })
   }
@@ -314,7 +329,6 @@ export class Publisher {
   /** Dispatches the waiting publications that are no longer blocked. */
   pump(): void {
     this.#buffer?.pump()
-    this.#c.deadlocks.pump()
   }
 
   /** Runs for a route's first publication after each flush. */
@@ -341,9 +355,13 @@ export class Publisher {
   stop(error: MeshError): void {
     this.flush()
     this.#buffer?.stop(error)
-    this.#c.deadlocks.stop()
     this.outages.stop()
   }
+}
+
+/** Whether the caller is the handler of a subscription. */
+export function isInHandler(): boolean {
+  return currentRun()?.inbound?.subscription !== undefined
 }
 
 function topicOf({ routing }: Message): string {
@@ -351,9 +369,11 @@ function topicOf({ routing }: Message): string {
   return routing.topic
 }
 
-function blockTimeoutOf({ legs }: TopicRoute, publication: Publication): number | undefined {
-  for (const { sender, targets } of legs) {
-    if (sender.blockTimeout !== undefined && !sender.canTake(targets, publication)) return sender.blockTimeout
-  }
-  return undefined
+/** Only the log refuses publications, and it is first on a route. */
+function refusalOf({ legs }: TopicRoute): MeshError | undefined {
+  return legs[0]?.sender.refusal?.()
+}
+
+function blockerOf({ legs: [first] }: TopicRoute, publication: Publication): Blocker | undefined {
+  return first?.sender.blocker?.(first.targets, publication)
 }

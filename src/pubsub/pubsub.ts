@@ -10,6 +10,7 @@ import { authorOf } from '../messaging/source.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { type BroadcastWay, createBroadcastWay } from './broadcast/broadcast-way.ts'
 import { checkPublish, isOrdered } from './common/options.ts'
+import { GAP_TYPE } from './common/publishing.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type {
   Memory,
@@ -23,16 +24,17 @@ import type {
 import { createContext } from './context.ts'
 import type { RouteExplanation } from './core/explain.ts'
 import type { QueueGroupStatus } from './core/queue-types.ts'
+import { CursorWay } from './cursor/cursor-way.ts'
 import { DirectWay } from './direct/direct-way.ts'
 import { Drain } from './drain.ts'
 import { createLocalWay } from './local/local-way.ts'
-import { LogWay } from './log/log-way.ts'
 import { PublishAckTracker } from './publish-ack-tracker.ts'
 import { encodeReplay } from './queue/queue-letters.ts'
 import { QueueWay } from './queue/queue-way.ts'
+import { ReaderWay } from './reader/reader-way.ts'
 import { PubSubReceiver } from './receiver.ts'
-import { createReliableWay, type ReliableWay } from './reliable/reliable-way.ts'
 import { positionsOf } from './replicated/client/positions.ts'
+import type { TopicClient } from './replicated/client/topic-client.ts'
 import { ReplicatedWay } from './replicated/replicated-way.ts'
 import { Subscriptions } from './subscriptions.ts'
 import type { Way, WayContext, WaySender } from './way.ts'
@@ -49,18 +51,13 @@ import type { Way, WayContext, WaySender } from './way.ts'
 export class PubSub {
   /** The components that the ways share. */
   readonly context: WayContext
-  readonly #log: LogWay
+  readonly #cursors: CursorWay
   readonly #queue: QueueWay
   readonly #replicated: ReplicatedWay
   readonly #ackTracker: PublishAckTracker
   readonly #subscriptions: Subscriptions
   readonly #drain: Drain
   readonly #broadcast: BroadcastWay
-  readonly #reliable: ReliableWay
-  /**
-   * In dispatch order. The log assigns the sequence number that reliable streams transmit. Local delivery follows the
-   * ways with a causal stamp, because it runs filters, which may publish.
-   */
   readonly #ways: readonly Way[]
   readonly #stopped = new AbortController()
   /** Mirrors `#stopped`, because the getters of a signal are too slow for each publication. */
@@ -72,14 +69,8 @@ export class PubSub {
       senders: () => senders,
       switched: (topic, before, after) => broadcast.publisher.fence(topic, before, after),
       linkWritable: () => this.#linkWritable(),
-      deadlocks: {
-        consumers: (from) => ways.flatMap((way) => way.consumers?.(from) ?? []),
-        advanced: (handler) => {
-          for (const one of context.reliableLocal.all()) if (one.policy?.id === handler) one.advanced()
-        }
-      },
       rendezvous: {
-        hasPublished: (pattern) => log.log.topics.mayMatch(pattern),
+        hasPublished: (pattern) => cursors.log.topics.find(pattern).last > 0,
         channels: () => broadcast.channels,
         released: () => {
           context.publisher.pump()
@@ -89,48 +80,49 @@ export class PubSub {
       }
     }))
     const changed = () => this.#ackTracker.changed()
-    const log: LogWay = (this.#log = new LogWay({
+    const cursorWay: CursorWay = (this.#cursors = new CursorWay({
       ...context,
-      streamed: (publisher, pattern, logId) => reliable.receiver.replica(publisher, pattern, logId),
-      read: changed
+      changed,
+      localBacklogs: (backlogs) => reliable.backlogs(context.self, backlogs),
+      deleteQueue: (...deletion) => queue.dispatcher.delete(...deletion)
     }))
-    const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context, () => reliable.receiver.fallback))
-    const reliable: ReliableWay = (this.#reliable = createReliableWay(context, log, broadcast.channels))
+    const { cursors } = cursorWay
+    const reliable: ReaderWay = new ReaderWay(context, cursorWay)
+    const direct = new DirectWay(context)
+    const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context))
     const local = createLocalWay(context, broadcast.channels)
-    const queue = (this.#queue = new QueueWay(context, log.log))
-    const replicated = (this.#replicated = new ReplicatedWay(context, queue.dispatcher, log.client))
-    const ways: readonly Way[] = [log, new DirectWay(context), broadcast, reliable, local, queue, replicated]
-    const senders: WaySender[] = ways.flatMap((way) => way.senders ?? [])
+    const queue: QueueWay = (this.#queue = new QueueWay(context, cursorWay))
+    const replicated = (this.#replicated = new ReplicatedWay(context, cursors, reliable))
+    const ways: readonly Way[] = [cursorWay, reliable, direct, broadcast, local, queue, replicated]
+    // The log assigns the sequence number. Local delivery follows the senders with a causal stamp, because it runs
+    // filters, which may publish.
+    const stamping = [direct, broadcast.publisher, cursorWay.push]
+    const senders: WaySender[] = [cursorWay.append, ...stamping, queue.dispatcher, cursorWay.local, local.sender]
     this.#ways = ways
 
     const { ordered } = replicated
-    const parts = { ...context, logs: log, queues: queue.dispatcher, ordered: ordered?.publisher }
-    this.#ackTracker = new PublishAckTracker({
-      ...parts,
-      replicated,
-      logServer: log.server,
-      streams: reliable.publisher
-    })
-    this.#drain = new Drain({
-      ...parts,
-      ways,
-      replicated,
-      broadcastPublisher: broadcast.publisher,
-      queue
-    })
     this.#subscriptions = new Subscriptions({
       ...context,
-      ways: { local, reliable, log, queue, replicated },
+      ways: { local, reliable, queue, replicated },
       groups: replicated,
       hasRemoteMember: (name) => queue.dispatcher.hasRemoteMember(name),
       opened: changed
+    })
+    const parts = { ...context, replicated, ordered: ordered?.publisher }
+    this.#ackTracker = new PublishAckTracker({ ...parts, cursors, queues: queue.dispatcher })
+    this.#drain = new Drain({
+      ...parts,
+      ways,
+      queue,
+      subscriptions: this.#subscriptions,
+      broadcastPublisher: broadcast.publisher
     })
     this.#listen()
   }
 
   /** Subscribes to membership, causal order and links. */
   #listen(): void {
-    const { view, order, links, publisher, outbound, acknowledgements, incidents, local, reliableLocal } = this.context
+    const { view, order, links, publisher, outbound, acknowledgements, local, reliableLocal } = this.context
     view.start([
       {
         gone: (peer, failed) => {
@@ -142,8 +134,7 @@ export class PubSub {
           publisher.flush()
           outbound.linkTo(peer)?.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has lost a right to subscribe.`))
         },
-        newIncarnation: (peer) => outbound.discard(peer),
-        tooMany: (peer) => incidents.refused(peer, 'too-many-patterns')
+        newIncarnation: (peer) => outbound.discard(peer)
       },
       this.context.peerClocks,
       ...this.#ways.flatMap((way) => way.peers ?? []),
@@ -155,8 +146,8 @@ export class PubSub {
     ])
     order?.attach({
       wants: (kind, topic) => (kind === DestinationKind.reliable ? reliableLocal : local).matching(topic).length > 0,
-      retained: (peer) => this.#reliable.publisher.retains(peer),
-      unreceived: (peer) => this.#reliable.publisher.unreceived(peer),
+      retained: (peer) => this.#cursors.retains(peer),
+      unreceived: (peer) => this.#cursors.unreceived(peer),
       broadcastingSince: () => this.#broadcast.publisher.travellingSince(),
       syncBroadcasts: (...request) => this.#broadcast.publisher.syncMissing(...request),
       readClock: (first) => this.#broadcast.publisher.readClock(first),
@@ -172,15 +163,14 @@ export class PubSub {
     )
   }
 
-  /** In reverse order, so that a log reader that is catching up does not take the credit from live streams. */
   #linkWritable(): void {
-    for (const way of this.#ways.toReversed()) way.linkWritable?.()
+    for (const way of this.#ways) way.linkWritable?.()
     this.context.publisher.pump()
   }
 
   /** Loads the stored state. Call it before publishing or subscribing. Rejects with `ERR_STORAGE`. */
   async open(memory: Memory): Promise<void> {
-    for (const way of this.#ways.toReversed()) await way.open?.(memory)
+    for (const way of this.#ways) await way.open?.(memory)
   }
 
   /** Not an async function, because most publications are done at once and its state would be a fifth of the garbage. */
@@ -193,7 +183,7 @@ export class PubSub {
       }
       // A totally ordered publication is already durable in its group's log.
       const isLogged = options.durable === true && !isOrdered(message)
-      if (isLogged) this.#log.checkDurable()
+      if (isLogged) this.#cursors.checkDurable()
       const result = this.#publish(message, options)
       if (isLogged || result instanceof Promise) return this.#complete(message, result, isLogged)
       this.context.published?.(message, result)
@@ -209,7 +199,7 @@ export class PubSub {
     isLogged: boolean
   ): Promise<PublishResult> {
     const outcome = result instanceof Promise ? await result : result
-    if (isLogged) await this.#log.log.confirm(outcome.topic)
+    if (isLogged) await this.#cursors.synced()
     this.context.published?.(message, outcome)
     return outcome
   }
@@ -259,7 +249,7 @@ export class PubSub {
 
   /** `retained` is the number of publications in the node's log. */
   stats(): PubSubStats & { retained: number } {
-    const { newest, first } = this.#log.log
+    const { newest, first } = this.#cursors.cursors.log
     return { ...structuredClone(this.context.stats), retained: Math.max(0, newest - first + 1) }
   }
 
@@ -296,10 +286,11 @@ export class PubSub {
 
   /** Builds `node.positions`. */
   positions(checkRunning: () => void): Positions {
-    return positionsOf(() => {
+    const client = (): TopicClient => {
       checkRunning()
       return this.#replicated.topics.client
-    })
+    }
+    return positionsOf(client, (deletion) => this.#cursors.deleteEverywhere(deletion))
   }
 
   /** Empty unless this node leads the topics group. */
@@ -325,6 +316,11 @@ export class PubSub {
   /** Gives a dead letter to its queue group or subscription. Resolves once that has processed it. */
   async replay(reader: LetterReader, message: WireMessage): Promise<void> {
     this.#check()
+    if (message.type === GAP_TYPE)
+      throw new MeshError(
+        'ERR_GAP',
+        'This dead letter stands for missing publications, so it cannot be replayed. Discard it.'
+      )
     if (reader.subscription !== undefined) return this.#subscriptions.letters.replay(reader, message)
     const { agent: queue } = reader
     // Such a letter is on this node's disk if the group could not keep it, or if release 0.2.0 stored it.
@@ -358,7 +354,7 @@ export class PubSub {
     await this.#subscriptions.close()
     await rendezvous.stop()
     // The other ways keep handling acknowledgements while the log waits for the disk.
-    for (const way of new Set([this.#queue, this.#replicated, this.#log, ...this.#ways])) await way.stop?.()
+    for (const way of new Set([this.#queue, this.#replicated, this.#cursors, ...this.#ways])) await way.stop?.()
     view.stop()
     acknowledgements.stop()
     pressure.stop()

@@ -4,13 +4,12 @@ import { MeshError } from '../../protocols/errors.ts'
 import { decodeAcknowledgement, decodeSync } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME, PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
 import { decodeMissed } from '../../protocols/publish-subscribe/missed-codec.ts'
-import { validateTopic } from '../base/core/topic.ts'
+import { validatePattern } from '../base/core/topic.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { FrameHandler, Way, WayContext } from './way.ts'
 
 export interface PubSubReceiverComponents
   extends Pick<WayContext, 'clock' | 'order' | 'pressure' | 'outbound' | 'compactFrames' | 'acknowledgements'> {
-  readonly deadlocks: WayContext['deadlocks']
   readonly peerClocks: WayContext['peerClocks']
   readonly transit: WayContext['transit']
   readonly view: WayContext['view']
@@ -22,7 +21,7 @@ export interface PubSubReceiverComponents
 
 const MAX_PENDING_SYNCS = 4_096
 
-/** It handles the frames that all ways share itself: acknowledgements, syncs, probes and notices of gaps. */
+/** It handles the frames that all ways share itself: acknowledgements, syncs, clock queries and notices of gaps. */
 export class PubSubReceiver implements LinkHandler {
   readonly protocol = PUBLISH_SUBSCRIBE
   readonly lanes = ['normal'] as const
@@ -46,9 +45,7 @@ export class PubSubReceiver implements LinkHandler {
         [FRAME.clockQuery]: ({ peer }, body) => components.peerClocks.onQuery(peer, body),
         [FRAME.clockAnswer]: ({ peer }, body) => components.peerClocks.onAnswer(peer, body),
         [FRAME.acknowledgement]: ({ peer }, body) => this.#acknowledged(peer, body),
-        [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body),
-        [FRAME.probe]: ({ peer }, body) => components.deadlocks.onProbe(peer, body),
-        [FRAME.pass]: ({ peer }, body) => components.deadlocks.onPass(peer, body)
+        [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body)
       }
     }
     for (const { frames = {}, controlFrames } of [shared, ...components.ways]) {
@@ -94,7 +91,7 @@ export class PubSubReceiver implements LinkHandler {
 
   #missed(peer: string, body: Uint8Array): void {
     const notice = decodeMissed(body)
-    for (const [topic] of notice.topics) validateTopic(topic)
+    for (const topic of notice.topics) validatePattern(topic)
     for (const way of this.#c.ways) way.missed?.(peer, notice)
   }
 

@@ -5,7 +5,7 @@ import { isOAuthName } from '../base/core/oauth-name.ts'
 import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'
 import { handled } from '../base/deadline.ts'
-import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
+import { checkSubscribe, deliveryOf } from './common/options.ts'
 import type { SubscribeOptions, Subscription, SubscriptionLag } from './common/types.ts'
 import { HandlerLetters, type HandlerLettersComponents } from './handler-letters.ts'
 import type { Obstacle } from './interest/pinned-publishers.ts'
@@ -14,7 +14,7 @@ import { HANDLED } from './subscription/handler-loop.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
 import type { Way, WayContext } from './way.ts'
 
-type SubscriptionKind = 'local' | 'reliable' | 'log' | 'queue' | 'replicated'
+type SubscriptionKind = 'local' | 'reliable' | 'queue' | 'replicated'
 
 export interface SubscriptionsComponents
   extends HandlerLettersComponents,
@@ -34,6 +34,8 @@ export class Subscriptions {
   readonly letters: HandlerLetters
   readonly #c: SubscriptionsComponents
   readonly #open = new Map<OpenSubscription, SubscribeOptions>()
+  /** The number of open subscriptions of each agent. */
+  readonly #counts = new Map<string, number>()
   readonly #yielded = new WeakSet<object>()
 
   constructor(components: SubscriptionsComponents) {
@@ -53,7 +55,7 @@ export class Subscriptions {
     const limits = checkSubscribe(options)
     const { subscriptions: limit } = this.#c.limits
     const { size } = this.#open
-    if (size >= limit && !fitsShare(limit, size, [...this.#open.keys()].filter((one) => one.owner === owner).length)) {
+    if (size >= limit && !fitsShare(limit, size, this.#counts.get(owner) ?? 0)) {
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${limit} subscriptions. Close unused ones.`)
     }
     const { subscription, announce, failed } = ways[kindOf(options)].subscribe({
@@ -63,12 +65,14 @@ export class Subscriptions {
       owner,
       closed: (closed) => {
         this.#open.delete(closed)
+        this.#count(owner, -1)
         onClosed(closed)
       },
       left: (closed) => groups.leave(closed),
       forgotten: (closed) => groups.forget(closed, options)
     })
     this.#open.set(subscription, options)
+    this.#count(owner, 1)
     if (HANDLED in options) this.letters.attach(subscription, options)
     // Broadcasts reach the other at-most-once subscriptions from outside the view.
     const isListed = kindOf(options) !== 'local' || channelOfPattern(pattern) === undefined
@@ -82,6 +86,16 @@ export class Subscriptions {
     subscription.ready = handled(known.then(() => groups.ordered?.started(subscription)))
     opened()
     return subscription
+  }
+
+  #count(owner: string, change: 1 | -1): void {
+    const count = (this.#counts.get(owner) ?? 0) + change
+    if (count > 0) this.#counts.set(owner, count)
+    else this.#counts.delete(owner)
+  }
+
+  all(): OpenSubscription[] {
+    return [...this.#open.keys()]
   }
 
   /**
@@ -113,10 +127,8 @@ export class Subscriptions {
     for (const [subscription, options] of this.#open) {
       const isAffected = {
         local: false,
-        replicated: obstacle !== 'publisher-full',
-        // A subscription with a channel gets the publisher's broadcasts.
-        reliable: obstacle !== 'subscriber-full' && channelOfPattern(subscription.pattern) === undefined,
-        log: obstacle !== 'publisher-full',
+        replicated: true,
+        reliable: true,
         // The publisher may serve another member.
         queue: obstacle !== 'subscriber-full' && !this.#c.hasRemoteMember(options.queue ?? '')
       }[kindOf(options)]
@@ -166,6 +178,5 @@ export class Subscriptions {
 function kindOf(options: SubscribeOptions): SubscriptionKind {
   if (options.queue !== undefined) return 'queue'
   if (options.durable === 'replicated') return 'replicated'
-  if (readsLogs(options)) return 'log'
   return deliveryOf(options) === 'at-least-once' ? 'reliable' : 'local'
 }

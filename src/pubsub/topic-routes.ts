@@ -2,6 +2,7 @@
 
 import { encodeStamp } from '../../protocols/causality/block-encoder.ts'
 import { DeliveryPath, type DestinationKind, publicationKind } from '../../protocols/causality/constants.ts'
+import type { MeshError } from '../../protocols/errors.ts'
 import { channelOf, validateTopic } from '../base/core/topic.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
@@ -11,7 +12,6 @@ import type { Transit } from './common/transit.ts'
 import { TopicCache } from './core/cache.ts'
 import type { ReaderLists } from './core/explain.ts'
 import { type AbsentBacklog, chooseRoute, type Route, type Targets } from './core/route.ts'
-import type { Obstacle } from './core/waits.ts'
 import type { InterestView } from './interest/interest-view.ts'
 
 /**
@@ -25,13 +25,12 @@ export interface WaySender<Targets = unknown> {
    * interest view. If the result depends on anything else, the way calls `routes.invalidate()` when that changes.
    */
   targets(topic: string, route: Route): Targets | undefined
-  /**
-   * A way that returns false must call `publisher.pump()` when it has capacity again. It ignores its `obstacles`
-   * if `publication.forced` is set.
-   */
+  /** A way that returns false must call `publisher.pump()` when it has capacity again. */
   canTake(targets: Targets, publication: Publication): boolean
-  /** The full consumers for which `canTake` is false. */
-  obstacles?(targets: Targets, publication: Publication): Obstacle[]
+  /** Describes the subscription for which `canTake` is false, if that is the cause. */
+  blocker?(targets: Targets, publication: Publication): Blocker | undefined
+  /** The error that publications get at present. */
+  refusal?(): MeshError | undefined
   /** The peers whose links have to deliver earlier publications before `canTake` becomes true. */
   awaited?(targets: Targets, publication: Publication): readonly string[]
   /** Takes the publication and records in it whom it reached. */
@@ -44,8 +43,6 @@ export interface WaySender<Targets = unknown> {
   serves?(targets: Targets): boolean
   absentBacklog?(targets: Targets): AbsentBacklog
   explain?(targets: Targets, readers: ReaderLists): void
-  /** The default timeout of a publication that this way blocks, in ms. Without it, the way must unblock by itself. */
-  readonly blockTimeout?: number
   /** Set if the way transmits `publication.stamp`. */
   readonly stampPath?: DeliveryPath
   /** The peers whose confirmations causal order tracks. */
@@ -54,6 +51,15 @@ export interface WaySender<Targets = unknown> {
   beginRun?(targets: Targets, publication: Publication, version: number): void
   /** Takes the publication under the previous one's stamp, in place of `add`. Returns false if it cannot. */
   extendRun?(targets: Targets, publication: Publication, version: number): boolean
+}
+
+/** A subscription that holds a publication back. */
+export interface Blocker {
+  /** The monotonic time of its last progress, from which a default timeout counts. */
+  readonly movedAt: number
+  /** Names the subscription, and says what to do. */
+  readonly cause: string
+  readonly details: Record<string, unknown>
 }
 
 /** One way's part of a topic's route. */
@@ -120,7 +126,7 @@ export class TopicRoutes {
   /** `ways` restricts the route. Throws `ERR_INVALID_TOPIC`. */
   of(topic: string, ways?: readonly WayName[]): TopicRoute {
     const { view } = this.#c
-    const generation = view.generation + view.reliable.generation + this.#generation
+    const generation = view.generation + this.#generation
     const cached = this.#cache.get(topic, generation)
     if (cached === undefined) {
       // This may hold the topic, which invalidates the new entry.

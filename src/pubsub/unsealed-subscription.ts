@@ -81,6 +81,11 @@ export class UnsealedSubscription implements Subscription {
     return this.#inner.policy?.id
   }
 
+  /** Stores a handler's gap as a dead letter. Never rejects. */
+  async keepGap(error: MeshError): Promise<void> {
+    await this.#inner.policy?.keepGap(error)
+  }
+
   offsets(): LogProgress[] {
     return this.#inner.offsets?.() ?? []
   }
@@ -139,7 +144,7 @@ export class UnsealedSubscription implements Subscription {
 
   [Symbol.asyncIterator](): AsyncIterator<Message> {
     const loop = this.#loop(this.#inner[Symbol.asyncIterator](), this.#components.reading?.())
-    return this.#inner.acknowledges ? acknowledgingLoop(loop) : loop
+    return this.#inner.redelivers ? acknowledgingLoop(loop) : loop
   }
 
   /** A handler has its own span, so this loop is not traced. */

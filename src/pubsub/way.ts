@@ -1,5 +1,5 @@
 /**
- * A way is one mechanism by which publications travel, such as a reliable stream or a queue group. Each way has a
+ * A way is one mechanism by which publications travel, such as a broadcast or the cursors of a log. Each way has a
  * folder with a factory. This file is the contract between the ways and the rest of publish-subscribe.
  */
 
@@ -15,27 +15,23 @@ import type { PubSubStats } from './common/stats.ts'
 import type { SteadyClock } from './common/steady-clock.ts'
 import type { Transit } from './common/transit.ts'
 import type { Memory, PubSubComponents } from './common/types.ts'
-import type { Consumer, RemoteObstacle } from './core/waits.ts'
-import type { Deadlocks } from './deadlocks.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
 import type { PeerClocks } from './interest/peer-clocks.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
 import type { Publisher } from './publisher.ts'
 import type { Backpressure } from './subscription/backpressure.ts'
-import type { LocalSubscriptions } from './subscription/local-subscriptions.ts'
+import type { LocalSubscriptions, SubscriptionIndex } from './subscription/local-subscriptions.ts'
 import type { OpenSubscription, SubscribeRequest } from './subscription/open-subscription.ts'
 import type { PublicationDispatcher } from './subscription/publication-dispatcher.ts'
 import type { ReliableSubscription } from './subscription/reliable-subscription.ts'
 import type { LocalSubscription } from './subscription/subscription.ts'
-import type { TopicRoutes, WaySender } from './topic-routes.ts'
+import type { Blocker, TopicRoutes, WaySender } from './topic-routes.ts'
 
-export type { SubscribeRequest, WaySender }
+export type { Blocker, SubscribeRequest, WaySender }
 
 /** A way omits the members that it does not need. */
 export interface Way {
-  /** Take this node's publications. */
-  readonly senders?: readonly WaySender[]
   /** Handlers of the frames that use link credit, by frame kind. The receiver returns the credit. */
   readonly frames?: FrameHandlers
   /** Handlers of the frames that need no credit, by frame kind. */
@@ -44,10 +40,8 @@ export interface Way {
   readonly peers?: PeerListener | readonly PeerListener[]
   /** Opens the way's kind of subscription. */
   subscribe?(request: SubscribeRequest): Subscribed
-  /** A peer reports publications that subscriptions will not get. Each way picks out its own notices. */
+  /** A peer reports publications that a queue group will not get. */
   missed?(peer: string, notice: Missed): void
-  /** The way's consumers that the peer waits for. */
-  consumers?(from: RemoteObstacle): readonly Consumer[]
   /** A link has capacity again. */
   linkWritable?(): void
   /** A link has closed, so frames on it may have been lost. */
@@ -98,11 +92,10 @@ export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   readonly arrivals: PublicationDispatcher
   /** This node's at-most-once subscriptions. */
   readonly local: LocalSubscriptions<LocalSubscription>
-  /** This node's subscriptions that reliable streams feed. */
-  readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
+  /** This node's at-least-once subscriptions that start at the end of the logs and keep causal order. */
+  readonly reliableLocal: SubscriptionIndex<ReliableSubscription>
   /** Backpressure from at-most-once subscriptions, which withholds link credit. */
   readonly pressure: Backpressure
   readonly publisher: Publisher
-  readonly deadlocks: Deadlocks
   readonly routes: TopicRoutes
 }

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import type { Agent, MeshError, Subscription } from '../../src/index.ts'
+import type { Agent, MeshError, NodeOptions, Subscription } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
 const AT_LEAST_ONCE = { delivery: 'at-least-once' } as const
+const SMALL_LOG = { limits: { retention: { messages: 20 } } }
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
 /** Collects a subscription's data and errors, continuing after gaps. */
@@ -26,8 +27,8 @@ describe('at-least-once subscriptions', () => {
   let publisher: Agent
   let listener: Agent
 
-  async function begin(seed: number, loss = 0): Promise<void> {
-    mesh = await createMesh({ nodes: 2, seed, latency: [1, 20], loss })
+  async function begin(seed: number, loss = 0, options: NodeOptions = {}): Promise<void> {
+    mesh = await createMesh({ nodes: [options, {}], seed, latency: [1, 20], loss })
     publisher = await mesh.run(mesh.nodes[0]!.agent('publisher'))
     listener = await mesh.run(mesh.nodes[1]!.agent('listener'))
   }
@@ -86,7 +87,8 @@ describe('at-least-once subscriptions', () => {
     const read = collect(await subscribe(listener))
     await publish(0, 3, 1_000)
     apart()
-    await mesh.advance(20_000)
+    // The publisher keeps the cursor for a minute after it has lost the node.
+    await mesh.advance(90_000)
     const large = randomBytes(2 ** 20)
     for (let i = 0; i < 12; i++) {
       await mesh.run(publisher.publish('orders.large', large))
@@ -152,52 +154,43 @@ describe('at-least-once subscriptions', () => {
     assert.deepEqual([subscription.stats().queued, subscription.stats().redelivered], [0, 1])
   })
 
-  it('apply backpressure for a slow consumer and drop nothing', async () => {
-    await begin(6)
-    const small = { highWatermark: 4, lowWatermark: 1, maxQueue: { messages: 8, bytes: 2 ** 20 } }
-    const slow = await subscribe(listener, small)
-    const near = mesh.nodes[0]!
-    const local = await subscribe(await mesh.run(near.agent('near')), small)
-    const iterator = local[Symbol.asyncIterator]()
-    await publish(0, 4, 10)
-    const refused = { code: 'ERR_BACKPRESSURE' }
-    await assert.rejects(mesh.run(publisher.publish('orders.eu', 4, { timeout: 0 })), refused)
-    for (let i = 0; i < 3; i++) await iterator.next()
-    await assert.rejects(mesh.run(publisher.publish('orders.eu', 4, { timeout: 0 })), refused, 'one is held still')
-    const waiting = publisher.publish('orders.eu', 4)
-    await mesh.advance(30_000)
-    await iterator.next()
-    await mesh.run(waiting)
-    const [there, here] = [collect(slow), collect(local)]
-    const filler = randomBytes(2 ** 16)
-    for (let i = 0; i < 40; i++) await mesh.run(publisher.publish('orders.eu', filler))
-    await mesh.advance(5_000)
-    assert.deepEqual([there.data.length, there.errors, slow.stats().dropped], [45, [], 0])
-    assert.deepEqual([here.data.length, here.errors, local.stats().dropped], [41, [], 0], 'and one that is held')
-  })
-
-  it('pause and resume a remote publisher', async () => {
-    await begin(7)
-    const slow = await subscribe(listener, { highWatermark: 4, lowWatermark: 1 })
-    const filler = randomBytes(2 ** 16)
-    const tries: Promise<unknown>[] = []
-    let done = 0
-    for (let i = 0; i < 60; i++) tries.push(publisher.publish('orders.eu', filler).then(() => done++))
-    await mesh.advance(60_000)
-    assert(done < 30, `${done} publishes resolved although the subscriber reads nothing`)
-    await assert.rejects(mesh.run(publisher.publish('orders.eu', 0, { timeout: 0 })), { code: 'ERR_BACKPRESSURE' })
-    const read = collect(slow)
-    await mesh.run(Promise.all(tries))
-    await mesh.advance(5_000)
-    assert.deepEqual([read.data.length, slow.stats().dropped], [60, 0])
-  })
+  for (const [where, node] of [
+    ['its own node', 0],
+    ['another node', 1]
+  ] as const) {
+    it(`pause and resume a publisher on ${where} once its log is full, and drop nothing`, async () => {
+      await begin(6 + node, 0, SMALL_LOG)
+      const slow = await subscribe(await mesh.run(mesh.nodes[node]!.agent('slow')), {
+        highWatermark: 4,
+        lowWatermark: 1
+      })
+      let accepted = 0
+      const fill = async (): Promise<void> => {
+        for (; accepted < 60; accepted++) {
+          await mesh.run(publisher.publish('orders.eu', accepted, { timeout: 0 }))
+          await mesh.advance(100)
+        }
+      }
+      await assert.rejects(fill(), { code: 'ERR_BACKPRESSURE' })
+      // The queue takes 4 publications, and the cursor up to 4/5 of the log.
+      assert.ok(accepted >= 16 && accepted <= 20, `${accepted} publications were accepted`)
+      let done = 0
+      const waiting = numbers(accepted, 60).map((i) => publisher.publish('orders.eu', i).then(() => done++))
+      await mesh.advance(20_000)
+      assert.deepEqual([done, slow.stats().queued], [0, 4])
+      const read = collect(slow)
+      await mesh.run(Promise.all(waiting))
+      await mesh.advance(5_000)
+      assert.deepEqual([read, slow.stats().dropped], [{ data: numbers(0, 60), errors: [] }, 0])
+    })
+  }
 
   it('are counted in the receipt with other subscriptions, once per node', async () => {
     await begin(8)
     const reliable = await subscribe(listener)
-    const plain = listener.subscribe('orders.*')
-    await mesh.run(plain.ready)
-    const read = [collect(reliable), collect(plain)]
+    const unreliable = listener.subscribe('orders.*', { delivery: 'at-most-once' })
+    await mesh.run(unreliable.ready)
+    const read = [collect(reliable), collect(unreliable)]
     const waitFor = { waitFor: { subscribers: 2 }, timeout: 5_000 }
     const evidence = await mesh.run(publisher.publish('orders.eu', 1, waitFor))
     const peer = mesh.nodes[1]!.peerId.toString()

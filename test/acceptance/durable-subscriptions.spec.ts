@@ -108,22 +108,46 @@ describe("subscriptions to publishers' logs", () => {
     const [a, b] = mesh.nodes
     const shop = await a!.agent('shop')
     const audit = await b!.agent('audit')
-    await using orders = audit.subscribe('orders', { name: 'audit', durable: true })
+    await using orders = audit.subscribe('orders', { from: 'start' })
     await orders.ready
     await shop.publish('orders', 1)
     assert.deepEqual(await work(mesh, orders, 1), [1])
     mesh.partition([0], [1])
-    await mesh.advance(20_000)
+    // The cursor of a subscription that is not durable ends a minute after its node is gone.
+    await mesh.advance(90_000)
     for (const i of range(2, 201)) await shop.publish('orders', i, { durable: true })
+    // Until a restart, the publisher also serves the entries that it still has in memory.
+    mesh.crash(0)
+    await mesh.restart(0)
     mesh.heal()
     const messages = orders[Symbol.asyncIterator]()
     const publisher = a!.peerId.toString()
     await assert.rejects(messages.next(), (error: MeshError) => {
       assert.equal(error.code, 'ERR_GAP')
-      assert.deepEqual(error.details, { publisher, messages: 135 })
+      assert.deepEqual(error.details, { publisher, messages: 135, reason: 'evicted' })
       return true
     })
     assert.deepEqual(await take(orders, 64), range(137, 201))
+  })
+
+  it('make the publisher wait for a durable subscription that is cut off, and lose nothing', async () => {
+    const settings = { limits: { retention: { messages: 64 } } }
+    await using mesh = await createMesh({ nodes: [settings, {}], seed: 7, disks: true })
+    const [shop, audit] = [await mesh.nodes[0]!.agent('shop'), await mesh.nodes[1]!.agent('audit')]
+    await using orders = audit.subscribe('orders', { name: 'audit', durable: true })
+    await orders.ready
+    mesh.partition([0], [1])
+    await mesh.advance(90_000)
+    let count = 0
+    const flood = async (): Promise<void> => {
+      for (; count < 200; count++) await shop.publish('orders', count, { durable: true })
+    }
+    const message = /phoenix positions delete orders --agent audit --name audit$/
+    await assert.rejects(flood(), { code: 'ERR_TIMEOUT', message })
+    mesh.heal()
+    const taken = take(orders, 200)
+    await flood()
+    assert.deepEqual(await taken, range(0, 200))
   })
 })
 
@@ -179,7 +203,7 @@ describe('A durable subscription', () => {
     const fresh = await subscribe()
     await fresh.ready
     await publish(40, 41)
-    assert.deepEqual(await take(fresh, 1), [40])
+    assert.deepEqual(await take(fresh, 41), range(0, 41), 'a new position starts at the oldest publication')
   })
 
   it('has exactly-once effects when forwarding, despite redelivery after a crash', async () => {
@@ -233,26 +257,6 @@ describe('A durable subscription', () => {
     assert.equal(third.stats().received, 0)
   })
 
-  it("recovers a dead publisher's messages from other subscribers", async () => {
-    await using mesh = await createMesh({ nodes: 3, seed: 9, disks: true })
-    const [shop, fast, slow] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
-    const one = fast!.subscribe('orders.>', { durable: true, name: 'fast' })
-    const two = slow!.subscribe('orders.eu', { durable: true, name: 'slow' })
-    await Promise.all([one.ready, two.ready])
-    await shop!.publish('orders.eu', 0)
-    assert.deepEqual(await work(mesh, two, 1), [0])
-    mesh.partition([0, 1], [2])
-    await mesh.advance(20_000)
-    for (const i of range(1, 20)) await shop!.publish('orders.eu', i, { durable: true })
-    assert.deepEqual(await work(mesh, one, 20), range(0, 20))
-    mesh.crash(0)
-    mesh.heal()
-    assert.deepEqual(await work(mesh, two, 19), range(1, 20))
-    await mesh.restart(0)
-    await (await mesh.nodes[0]!.agent('shop')).publish('orders.eu', 20)
-    assert.deepEqual(await take(two, 1), [20])
-  })
-
   it('becomes ready after a restart while a publisher is down, and catches up when it returns', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 14, disks: true })
     const durable = { name: 'audit', durable: true } as const
@@ -278,7 +282,7 @@ describe('A durable subscription', () => {
     assert.deepEqual(await work(mesh, again, 1), [3])
   })
 
-  it('waits for the publisher instead of recovering from a subscriber with incomplete data', async () => {
+  it('waits for a crashed publisher, and catches up when it returns', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 10, disks: true })
     const [shop, narrow, wide] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const one = narrow!.subscribe('orders.eu', { durable: true, name: 'narrow' })
@@ -303,7 +307,7 @@ describe('A durable subscription', () => {
     const shop = await mesh.nodes[0]!.agent('shop')
     for (const [i, node] of mesh.nodes.entries()) {
       const audit = await node.agent('audit')
-      for (const options of [{ from: 'now' }, { durable: true, name: 'audit' }] as const) {
+      for (const options of [{ from: 'now' }, { durable: true, name: 'audit', from: 'now' }] as const) {
         await shop.publish('orders', 'before')
         await using orders = audit.subscribe('orders', options)
         await orders.ready

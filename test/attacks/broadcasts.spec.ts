@@ -25,7 +25,8 @@ describe('a broadcast peer that is not a mesh member [slow]', () => {
     node = mesh.nodes[0]
     other = mesh.nodes[1]
     events = record(node.events())
-    for (const one of mesh.nodes) await (await one.agent('reader')).subscribe('tick.*').ready
+    for (const one of mesh.nodes)
+      await (await one.agent('reader')).subscribe('tick.*', { delivery: 'at-most-once' }).ready
   })
   afterEach(() => mesh[Symbol.asyncDispose]())
 
@@ -65,7 +66,7 @@ describe('a broadcast peer that is not a mesh member [slow]', () => {
 
   it('is not limited while it relays the same messages as other peers', async () => {
     const total = 3_000
-    const reader = (await node.agent('counter')).subscribe('tick.*')
+    const reader = (await node.agent('counter')).subscribe('tick.*', { delivery: 'at-most-once' })
     const heard = (async () => {
       let count = 0
       for await (const _ of reader) if (++count === total) return

@@ -32,7 +32,7 @@ describe('attack: a relay that replaces payloads', () => {
     await using publisher = await insiderAmong(mesh.nodes)
     await using relay = await insiderAmong(mesh.nodes)
     const reader = await victim.agent('reader')
-    const subscription = reader.subscribe('news.>')
+    const subscription = reader.subscribe('news.>', { delivery: 'at-most-once' })
     await subscription.ready
     const heard = record(subscription)
     const refusals = record(victim.events())

@@ -17,7 +17,7 @@ describe('attack: replayed publications [slow]', () => {
 
   async function listen(node: Node) {
     const reader = await node.agent('reader')
-    const subscription = reader.subscribe('orders.>')
+    const subscription = reader.subscribe('orders.>', { delivery: 'at-most-once' })
     await subscription.ready
     return { heard: record(subscription), refusals: record(node.events()) }
   }
@@ -28,7 +28,7 @@ describe('attack: replayed publications [slow]', () => {
     await using insider = await insiderAmong([publishing, victim], wide)
     const accomplice = await insider.services.agents.register('accomplice', {}, {})
     const first = await listen(victim)
-    await accomplice.subscribe('orders.>').ready
+    await accomplice.subscribe('orders.>', { delivery: 'at-most-once' }).ready
     const kept: { channel: string; payload: Uint8Array }[] = []
     const { gossip } = insider.network.libp2p.services as unknown as { gossip: GossipSub }
     gossip.addEventListener('message', ({ detail: { topic, data } }) => {

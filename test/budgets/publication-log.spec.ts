@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Agent, SubscribeOptions } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { numbers } from '../kit/numbers.ts'
-import { readAll, type Seen } from '../pubsub/loops.ts'
+import { type Counted, readCounting } from '../kit/read-counting.ts'
 
 const limits = { retention: { bytes: 8 * 2 ** 20 } }
 /** A log of 8 MiB holds about 125 of these. */
@@ -11,10 +11,10 @@ const LARGE = new Uint8Array(randomBytes(65_000))
 const WHOLE = { data: numbers(10), gaps: [] }
 
 /** The publisher is the seed, which stays joined while it is cut off. The subscriber is on the last node. */
-async function read(mesh: Mesh, pattern: string, options: SubscribeOptions): Promise<Seen> {
+async function read(mesh: Mesh, pattern: string, options: SubscribeOptions): Promise<Counted> {
   const subscription = (await mesh.nodes.at(-1)!.agent('reader')).subscribe(pattern, options)
   await subscription.ready
-  return readAll(subscription)
+  return readCounting(subscription)
 }
 
 /** Publishes ten orders, each followed by `count` other publications. */
@@ -38,7 +38,7 @@ describe("budgets: a node's publication log", () => {
       await shop.publish('app.orders', 'first')
       await mesh.advance(1_000)
       mesh.partition([0], [1])
-      // The publisher gives up the stream, so the subscriber has to repair it from the log.
+      // The publisher gives up the cursors, so nothing holds the log.
       await mesh.advance(100_000)
       await flood(shop, 20, LARGE)
       await mesh.advance(1_000)
@@ -53,7 +53,7 @@ describe("budgets: a node's publication log", () => {
       assert.equal(flooded.gaps.length, 1)
       assert.ok(flooded.data.length > 100 && flooded.data.length < 130, String(flooded.data.length))
       assert.deepEqual(both.data.filter(Number.isInteger), numbers(10))
-      assert.equal((both.gaps as number[]).reduce((sum, count) => sum + count) + both.data.length, 211)
+      assert.equal(both.gaps.reduce((sum, count) => sum + count) + both.data.length, 211)
       assert.deepEqual(replay.gaps, [])
       assert.deepEqual(replay.data, both.data.slice(-replay.data.length))
     })
@@ -70,7 +70,7 @@ describe("budgets: a node's publication log", () => {
   it('keeps a quiet topic for a durable subscriber through crashes of the publisher', async () => {
     await using mesh = await createMesh({ nodes: [{ limits: { retention: { bytes: 65_536 } } }, {}], disks: true })
     const open = () =>
-      Promise.all(['orders', 'logs', 'unused'].map((name) => read(mesh, `app.${name}`, { durable: true, name })))
+      Promise.all(['orders', 'unused'].map((name) => read(mesh, `app.${name}`, { durable: true, name })))
     await open()
     await (await mesh.nodes[0]!.agent('shop')).publish('app.orders', 'first')
     await mesh.advance(1_000)
@@ -84,10 +84,11 @@ describe("budgets: a node's publication log", () => {
       await mesh.restart(0)
     }
     await mesh.restart(1)
-    const [quiet, flooded, unused] = await open()
+    const [quiet, unused] = await open()
+    const flooded = await read(mesh, 'app.logs', { from: { sequence: 1, publisher: String(mesh.nodes[0]!.peerId) } })
     await mesh.advance(20_000)
     assert.deepEqual(quiet, { data: numbers(3).flatMap(() => numbers(10)), gaps: [] })
-    assert.equal(flooded!.gaps.length, 1)
+    assert.equal(flooded.gaps.length, 1)
     assert.deepEqual(unused, { data: [], gaps: [] })
   })
 })

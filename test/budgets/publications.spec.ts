@@ -7,7 +7,10 @@ describe('budgets: publications that are not replicated', () => {
     const buffer = new PublishBuffer(10_000)
     let isBlocked = true
     const enter = (topic: string): void =>
-      buffer.enter({ topic, size: 100, canResume: () => !isBlocked, resume() {}, fail() {} })
+      buffer.enter(
+        { topic, isFromHandler: false, size: 100, canResume: () => !isBlocked, resume() {}, fail() {} },
+        () => ({ text: '', details: {} })
+      )
     for (const [heavy, light] of ['ab', 'ba']) {
       isBlocked = true
       for (let i = 0; i < 100; i++) enter(heavy!)

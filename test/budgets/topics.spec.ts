@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { MAX_CONSUMERS, MAX_EVICTED_TOPICS, MAX_FINGERPRINTS } from '../../protocols/replicated-topics/constants.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import type { DeadLetterHeader } from '../../src/delivery/sender/dead-letters/dead-letter-record.ts'
+import type { SubscribeOptions } from '../../src/index.ts'
 import { fairCuts, sumOf } from '../../src/pubsub/core/fair-cuts.ts'
 import { LetterIndex } from '../../src/pubsub/replicated/leader/letter-index.ts'
 import { MemoryBudget } from '../../src/pubsub/replicated/leader/memory-budget.ts'
@@ -12,6 +13,8 @@ const BUDGET = 2 ** 20
 const LIMITS = { topicBytes: BUDGET }
 const AUDIT = { agent: 'reader', name: 'audit', pattern: 'orders.>' }
 const WORKERS = { queue: 'workers', pattern: 'orders.>' }
+/** Without members, this group has a lag but does not hold the log. */
+const PASSIVE = { queue: 'all', delivery: 'at-least-once' } as const
 const ORDERS = range(0, 20)
 /** It cannot be compressed. */
 const NOISE = new Uint8Array(createHash('shake128', { outputLength: 60_000 }).digest())
@@ -38,7 +41,9 @@ async function start(limits: object = LIMITS, { voters = 3 } = {}) {
       await kit.mesh.advance(3_000)
     }
   }
-  return { ...kit, subscriber, positions, noise, lagOf, losesNothing, restartVoters }
+  const visit = async (options: SubscribeOptions) =>
+    (await kit.subscribe(subscriber, options, undefined, '>')).subscription.close()
+  return { ...kit, visit, subscriber, positions, noise, lagOf, losesNothing, restartVoters }
 }
 
 describe('the budgets of replicated topics', () => {
@@ -51,8 +56,12 @@ describe('the budgets of replicated topics', () => {
           await Promise.all([kit.publish([order]), kit.publish([kit.noise(45_000)], `files.${order % 4}`)])
         if (change.includes('restart')) await kit.restartVoters()
         else for (const topic of range(0, 4)) await kit.publish(['end'], `files.${topic}`)
-        for (let i = 0; i < 10; i++) await kit.publish([kit.noise(45_000)], 'files.more')
-        await kit.losesNothing()
+        const fill = async (): Promise<void> => {
+          for (let i = 0; i < 10; i++) await kit.publish([kit.noise(45_000)], 'files.more')
+        }
+        await assert.rejects(fill, { code: 'ERR_QUEUE_FULL', message: /--queue indexers/ })
+        await kit.publish([20])
+        await kit.losesNothing([...ORDERS, 20])
         assert.ok((await kit.lagOf('indexers')) < 30)
       })
     }
@@ -69,10 +78,10 @@ describe('the budgets of replicated topics', () => {
       await kit.losesNothing()
     })
 
-    it('evicts from the largest topic if all are unread, and tells only its readers', async () => {
+    it('evicts from the largest topic that no position holds, and tells only its readers', async () => {
       await using kit = await start(LIMITS, { voters: 1 })
-      await kit.positions.declare({ ...AUDIT, name: 'all', pattern: '>' })
-      await kit.positions.declare({ queue: 'all', pattern: '>' })
+      const readers = [{ durable: true, name: 'all' }, PASSIVE]
+      for (const options of readers) await kit.visit(options)
       const filler = kit.noise(50_000)
       for (const order of ORDERS) {
         await kit.publish([order])
@@ -82,8 +91,8 @@ describe('the budgets of replicated topics', () => {
       const lag = await kit.lagOf('all')
       assert.ok(lag >= 36 && lag <= 40, `the log keeps nearly its budget, but has ${lag} publications`)
       await kit.losesNothing()
-      for (const options of [{ name: 'all' }, { queue: 'all' }]) {
-        const { got, errors } = await kit.subscribe(kit.subscriber, { ...REPLICATED, ...options }, undefined, '>')
+      for (const options of readers) {
+        const { got, errors } = await kit.subscribe(kit.subscriber, options, undefined, '>')
         const missed = (): number => errors.reduce((sum, { details }) => sum + Number(details!['messages']), 0)
         await kit.until(() => got.length === lag && got.length + missed() >= 60)
         assert.deepEqual([got.filter((one) => typeof one === 'number'), got.length + missed()], [ORDERS, 60])
@@ -107,7 +116,6 @@ describe('the budgets of replicated topics', () => {
 
     it('charges a user with thousands of small topics, and remembers which it has evicted [slow]', async () => {
       await using kit = await start()
-      await kit.positions.declare({ ...AUDIT, name: 'all', pattern: '>' })
       for (const order of ORDERS) await kit.publish([order])
       for (let n = 0; n < 1.5 * MAX_EVICTED_TOPICS; n += 512)
         await Promise.all(range(n, n + 512).map((id) => kit.publish([id], `sensor-${id}`)))
@@ -116,7 +124,7 @@ describe('the budgets of replicated topics', () => {
 
     it('stays nearly full if each publication has its own topic', async () => {
       await using kit = await start({ topicBytes: BUDGET / 4 }, { voters: 1 })
-      await kit.positions.declare({ ...AUDIT, name: 'all', pattern: '>' })
+      await kit.visit(PASSIVE)
       let most = 0
       for (const id of range(0, 140)) {
         await kit.publish([id], `sensor.${id}`)

@@ -21,7 +21,7 @@ describe('causal order on a slow link', () => {
         for await (const message of viewer.subscribe('frames', { delivery })) take(message)
       })().catch(() => {})
       // A channel is used once it has two members.
-      camera.subscribe('frames')
+      camera.subscribe('frames', { delivery: 'at-most-once' })
       await mesh.advance(10_000)
       const { path } = await camera.publish('frames', payload(1_300_000), CAUSAL)
       assert.equal(path, directFanout === 0 ? 'gossip' : 'direct')
@@ -115,7 +115,7 @@ describe('causal order after a relayed broadcast', () => {
     await using mesh = await broadcastMesh('full-mesh')
     const camera = await mesh.nodes[0]!.agent('camera')
     await watch(mesh, 1, 'witness')
-    camera.subscribe('frames')
+    camera.subscribe('frames', { delivery: 'at-most-once' })
     await mesh.advance(12_000)
     assert.equal((await mesh.run(camera.publish('frames', payload(1), CAUSAL))).path, 'gossip')
     await mesh.advance(8_000)

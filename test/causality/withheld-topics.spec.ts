@@ -5,7 +5,7 @@ import type { Mesh } from '../../src/testing/mesh.ts'
 
 const SEEDS = [1, 2, 3]
 const KINDS = {
-  plain: {},
+  unreliable: { delivery: 'at-most-once' },
   reliable: { delivery: 'at-least-once' }
 } as const
 type Kind = keyof typeof KINDS
@@ -60,10 +60,10 @@ async function setUp(mesh: Mesh, denied: [string, Kind], allowed: [string, Kind]
 
 describe('a subscriber that only the publisher denies a topic', () => {
   for (const seed of SEEDS) {
-    for (const denied of ['plain', 'reliable'] as const) {
-      for (const allowed of ['plain', 'reliable'] as const) {
+    for (const denied of ['unreliable', 'reliable'] as const) {
+      for (const allowed of ['unreliable', 'reliable'] as const) {
         for (const outage of [0, 10_000]) {
-          it(`keeps up with a ${allowed} topic beside a ${denied} one (outage ${outage} ms, seed ${seed})`, async () => {
+          it(`keeps up with ${allowed} delivery beside a topic with ${denied} delivery (outage ${outage} ms, seed ${seed})`, async () => {
             await using mesh = await start(seed)
             const { gaps, received, sent, publish } = await setUp(mesh, ['secret', denied], ['news', allowed])
             await publish(3, 200)
@@ -89,8 +89,8 @@ describe('a subscriber that only the publisher denies a topic', () => {
         // Both topics use one channel, so they share packets.
         const { gaps, leaked, received, sent, publish } = await setUp(
           mesh,
-          ['shop.secret', 'plain'],
-          ['shop.news', 'plain']
+          ['shop.secret', 'unreliable'],
+          ['shop.news', 'unreliable']
         )
         await publish(3, 200)
         mesh.partition([1], [0, 2, 3])
@@ -106,8 +106,8 @@ describe('a subscriber that only the publisher denies a topic', () => {
 
     it(`still waits for the publication that a withheld one follows (seed ${seed})`, async () => {
       await using mesh = await start(seed)
-      const received = await read(mesh, 1, 'news', 'plain', await read(mesh, 1, 'secret', 'plain'))
-      for (const node of [0, 3]) await read(mesh, node, 'secret', 'plain')
+      const received = await read(mesh, 1, 'news', 'unreliable', await read(mesh, 1, 'secret', 'unreliable'))
+      for (const node of [0, 3]) await read(mesh, node, 'secret', 'unreliable')
       const shop = await mesh.nodes[0]!.agent('shop')
       const supplier = await mesh.nodes[2]!.agent('supplier')
       deny(mesh, 'secret')
@@ -131,7 +131,7 @@ describe('a subscriber that is allowed by its zone', () => {
     it(`catches up on every broadcast (seed ${seed})`, async () => {
       await using mesh = await start(seed, 0)
       mesh.nodes[0]!.authority.use(RULES.map((rule) => ({ ...rule, zone: 'eu' })))
-      const { received, sent, publish } = await setUp(mesh, ['frames', 'plain'], ['news', 'plain'])
+      const { received, sent, publish } = await setUp(mesh, ['frames', 'unreliable'], ['news', 'unreliable'])
       mesh.partition([1], [0, 2, 3])
       await mesh.advance(30_000)
       await publish(20, 100)
@@ -146,7 +146,7 @@ describe('a subscriber whose link has overflowed', () => {
   for (const seed of SEEDS) {
     it(`does not wait for the last dropped publication (seed ${seed})`, async () => {
       await using mesh = await start(seed)
-      const { gaps, leaked: frames, received } = await setUp(mesh, ['frames', 'plain'], ['news', 'reliable'])
+      const { gaps, leaked: frames, received } = await setUp(mesh, ['frames', 'unreliable'], ['news', 'reliable'])
       const camera = await mesh.nodes[0]!.agent('camera')
       await camera.publish('frames', 0)
       await mesh.advance(500)

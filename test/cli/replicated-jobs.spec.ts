@@ -71,9 +71,9 @@ describe('phoenix jobs', function () {
     const position = ['bills.>', '--queue', HOSTILE]
     const positions = (...args: string[]) => run('positions', ...args)
     await run('publish', 'bills.eu', '1', '--replicated')
-    assert.equal((await positions('declare', ...position)).stdout, 'declared; it skips 1 retained publications\n')
+    assert.equal((await positions('declare', ...position, '--from', 'now')).stdout, 'declared\n')
     assert.equal((await positions('declare', ...position, '--from', 'start')).stdout, 'already exists\n')
-    await positions('declare', 'bills.>', '--agent', 'ledger', '--name', 'all', '--from', 'start')
+    await positions('declare', 'bills.>', '--agent', 'ledger', '--name', 'all')
     const { stdout } = await positions()
     assert.match(stdout, /^agent +ledger +all +bills\.> +1 +\d+ s +\d{4}-\S+ +-$/m)
     assert.match(stdout, /^queue +a\\u001b\[2J\\\w+state\\u202e +- +bills\.> +0 /m)

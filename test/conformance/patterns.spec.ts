@@ -127,18 +127,20 @@ for (const [name, lay] of Object.entries(grounds)) {
       assert.deepEqual(heard, [50, 60])
     })
 
-    it('delivers at least once, redelivers after a loop exits and applies backpressure', async () => {
+    it('delivers at least once, redelivers after a loop exits and keeps the backlog of a full queue', async () => {
       const listener = await agent(b, 'careful')
       const few = { highWatermark: 10, lowWatermark: 2 }
       const subscription = listener.subscribe('audit.>', { delivery: 'at-least-once', ...few })
       await fixture.run(subscription.ready)
       const publisher = await agent(c, 'auditor')
       const filler = randomBytes(2 ** 16)
-      let resolved = 0
-      const all = Array.from({ length: 60 }, (_, i) =>
-        publisher.publish('audit.log', { i, filler }).then(() => resolved++)
-      )
+      const publish = (from: number, length: number) =>
+        fixture.run(
+          Promise.all(Array.from({ length }, (_, i) => publisher.publish('audit.log', { i: from + i, filler })))
+        )
+      await publish(0, 10)
       await fixture.until(() => subscription.stats().queued >= 10)
+      await publish(10, 50)
       const heard: number[] = []
       const read = async (until: number) => {
         for await (const { data } of subscription) {
@@ -148,9 +150,7 @@ for (const [name, lay] of Object.entries(grounds)) {
         }
       }
       await assert.rejects(fixture.run(read(3)), /left/)
-      assert.ok(resolved < 60, `${resolved} sends resolved while the receiver read nothing`)
       void read(-1)
-      await fixture.run(Promise.all(all))
       await fixture.until(() => heard.length >= 61)
       assert.deepEqual(heard, [0, 1, 2, 3, ...Array.from({ length: 57 }, (_, i) => i + 3)])
       assert.equal(subscription.stats().dropped, 0)

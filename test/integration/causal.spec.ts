@@ -83,7 +83,7 @@ describe('causal order over libp2p', () => {
     await using hosts = await triangle()
     const { a, b, c } = hosts
     const last = await c.agent('last')
-    const topic = last.subscribe('news')
+    const topic = last.subscribe('news', { delivery: 'at-most-once' })
     const middle = await b.agent('middle')
     const reliable = middle.subscribe('news', { delivery: 'at-least-once' })
     await Promise.all([topic.ready, reliable.ready])

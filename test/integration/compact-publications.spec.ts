@@ -41,7 +41,7 @@ describe('compact publications [slow]', () => {
   }
 
   for (const [topic, options] of [
-    ['direct', {}],
+    ['direct', { delivery: 'at-most-once' }],
     ['reliable', { delivery: 'at-least-once' }],
     ['log', { from: 'start' }],
     ['queue', { queue: 'pool', delivery: 'at-least-once' }]
@@ -82,7 +82,7 @@ describe('compact publications [slow]', () => {
   })
 
   it('do not overflow the default queue of a loop that keeps up', async () => {
-    await using subscription = await subscribe('flood')
+    await using subscription = await subscribe('flood', { delivery: 'at-most-once' })
     const { all } = record(subscription)
     await publishAll(source, 'flood', numbers(20_000))
     await until('the flood', () => all.length + subscription.stats().dropped === 20_000)

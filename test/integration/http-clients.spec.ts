@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { cp } from 'node:fs/promises'
 import { get } from 'node:https'
@@ -266,14 +267,37 @@ describe('ordinary HTTP clients', () => {
     const second = await run('live', ['b'], first.id)
     assert.deepEqual(second.data, ['b'])
     const restored = await run('backup', ['c', 'd'], second.id)
-    assert.match(restored.text, /^event:gap\n.*\n.*restored/)
+    assert.match(restored.text, /^(:\n\n)?event:gap\n.*\n.*restored/)
+    assert.equal(restored.text.match(/^event:gap/gm)!.length, 1)
     assert.deepEqual(restored.data.slice(-2), ['c', 'd'])
     assert.deepEqual((await run('backup', ['e'], restored.id)).data, ['e'])
   })
 
+  it('make no publisher wait if they stop reading, and are told of a gap [slow]', async () => {
+    await using gateway = await plainNode()
+    const limits = { retention: { bytes: 2 ** 20 } }
+    await using source = await plainNode({}, { bootstrap: gateway.node.multiaddrs, limits })
+    await source.node.ready()
+    const { body } = await fetch(`${gateway.url}/topics/frames`)
+    const camera = await source.node.agent('camera')
+    // It exceeds the buffers of the sockets, the link and the log.
+    for (let i = 0; i < 600; i++) await camera.publish('frames', randomBytes(2 ** 16), { timeout: 20_000 })
+    await camera.publish('frames', 'last')
+    let text = ''
+    let hasGap = false
+    for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+      text = text.slice(-16) + chunk
+      hasGap ||= text.includes('event:gap')
+      if (text.includes('"last"')) break
+    }
+    assert.ok(hasGap)
+  })
+
   it('are told of a gap if the log has moved on or was replaced', async () => {
     const url = `${http.url}/topics/quiet`
-    const { id } = await read(url, /^id:.*\n/m)
+    const start = await read(url, /^id:.*\n/m)
+    await http.post('/topics/quiet', 'first')
+    const { id } = await read(url, /"first".*\n/, start.id)
     assert.match((await read(url, /^data.*\n/m, id!.replace(/\.\w+\./, '.1.'))).text, /event:gap\n.*\n.*new log/)
     const agent = await http.node.agent('publisher')
     for (let i = 0; i < 17_000; i++) await agent.publish('quiet', i)

@@ -15,7 +15,7 @@ const SETTLING_MS = 90_000
 /** Gives a node an agent of its name, and returns the data that its subscription receives. */
 async function serve(node: Node) {
   const agent = await node.agent(node.name, { handle: { who: () => node.name } })
-  const subscription = agent.subscribe(TOPIC)
+  const subscription = agent.subscribe(TOPIC, { delivery: 'at-most-once' })
   const received: unknown[] = []
   void (async () => {
     for await (const { data } of subscription) received.push(data)

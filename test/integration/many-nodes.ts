@@ -70,7 +70,7 @@ const heard = new Map<Node, unknown[]>()
 export async function listen(_: Node, topic: string): Promise<void> {
   const ready = nodes.map(async (node) => {
     const listener = await node.agent(`listener-${node.name}`, {}, wait)
-    const subscription = listener.subscribe(topic)
+    const subscription = listener.subscribe(topic, { delivery: 'at-most-once' })
     const messages: unknown[] = []
     heard.set(node, messages)
     void (async () => {

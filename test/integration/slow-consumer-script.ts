@@ -1,4 +1,3 @@
-import type { MeshError } from '../../protocols/errors.ts'
 import type { Node } from '../../src/index.ts'
 import type { Subscription } from '../../src/pubsub/common/types.ts'
 
@@ -22,34 +21,23 @@ export async function flood(node: Node, ms: number, least: number): Promise<numb
 
 let lagging: Subscription | undefined
 
-/** Opens both kinds of subscription that apply no backpressure, and never reads them. */
+/** Opens a durable and an at-most-once subscription, and never reads them. */
 export async function ignore(node: Node): Promise<void> {
   const agent = await node.agent('sloth')
   lagging = agent.subscribe('ticks', { durable: true, name: 'lagging' })
-  const dropping = agent.subscribe('ticks')
+  const dropping = agent.subscribe('ticks', { delivery: 'at-most-once' })
   await Promise.all([lagging.ready, dropping.ready])
 }
 
-/** Reads the retained messages up to number `last`. Returns the counts of read and missing messages. */
-export async function wake(_node: Node, last: number): Promise<{ read: number; missing: number }> {
+/** Reads the backlog up to number `last`. Returns the count. */
+export async function wake(_node: Node, last: number): Promise<number> {
   let read = 0
-  let missing = 0
-  for (let at = -1; at < last; ) {
-    try {
-      for await (const { data } of lagging!) {
-        const { number } = data as { number: number }
-        if (number <= at) throw new Error(`${number} after ${at}`)
-        at = number
-        read++
-        if (at === last) break
-      }
-    } catch (error) {
-      const { code, details } = error as MeshError
-      if (code !== 'ERR_GAP') throw error
-      missing += details!.messages as number
-    }
+  for await (const { data } of lagging!) {
+    const { number } = data as { number: number }
+    if (number !== read++) throw new Error(`${number} in place of ${read - 1}`)
+    if (number === last) break
   }
-  return { read, missing }
+  return read
 }
 
 /** The resident memory of this process, in bytes. */

@@ -43,7 +43,8 @@ describe('subscriptions that never read, beside a publisher at full speed [slow]
     const reader: Node = await createNode({ name: 'reader', dataDir: await folder() })
     folders.defer(() => reader.stop({ drain: false }))
     const start = async (name: string): Promise<HostProcess<Script>> => {
-      const retention = { bytes: 256 * MIB }
+      // The durable subscription holds the whole flood in the log, on disk.
+      const retention = { bytes: (1_024 + 256 * SECONDS) * MIB }
       const options = { name, dataDir: await folder(), bootstrap: reader.multiaddrs.map(String), limits: { retention } }
       return folders.use(await hostProcess<Script>(script, options))
     }
@@ -75,8 +76,7 @@ describe('subscriptions that never read, beside a publisher at full speed [slow]
     )
     await flood
     for (const progress of read) await until('every message', () => progress.count === published, 60_000)
-    const { read: late, missing } = await sloth.call('wake', published! - 1)
-    assert.equal(late + missing, published)
+    assert.equal(await sloth.call('wake', published! - 1), published)
     for (const [i, host] of ['publisher', 'subscriber'].entries()) {
       const growth = most[i]! - first[i]!
       assert.ok(growth < CONFIGURED + COLLECTOR, `the ${host} grew by ${Math.round(growth / MIB)} MiB`)

@@ -67,7 +67,7 @@ export async function serve(node: Node): Promise<string> {
   const handle = Object.fromEntries(Object.keys(SCHEMAS).map((name) => [name, () => 'valid']))
   await node.agent(defineAgent({ name: 'orders', requests }), { handle })
   const subscriptions = [
-    agent.subscribe('plain'),
+    agent.subscribe('plain', { delivery: 'at-most-once' }),
     agent.subscribe('reliable', { delivery: 'at-least-once' }),
     agent.subscribe('queued', { queue: 'workers', delivery: 'at-least-once' }),
     agent.subscribe(defineTopic({ name: 'typed', schema: orders }))

@@ -12,7 +12,7 @@ describe('causal order in a mesh', () => {
         const agents = await mesh.run(Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`))))
         const [first, second, third, last] = agents
         const seen: string[] = []
-        const news = last!.subscribe('news')
+        const news = last!.subscribe('news', { delivery })
         await mesh.run(news.ready)
         third!.receive(({ data }) => void third!.send('agent-3', `${data} by 2`, { delivery }))
         second!.receive(({ data }) => {

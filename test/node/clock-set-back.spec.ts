@@ -32,7 +32,7 @@ describe('a node restarted with its clock set back two hours', () => {
       }
       // Gossip is used only with more than one subscriber.
       const other = await start('other', 0, [address])
-      await run((await run(other.node.agent('other'))).subscribe('orders').ready)
+      await run((await run(other.node.agent('other'))).subscribe('orders', { delivery: 'at-most-once' }).ready)
       for (const [life, ahead] of [2 * HOUR, 0].entries()) {
         const { node: shop } = await start('shop', ahead, [address])
         await run(shop.ready())

@@ -7,6 +7,7 @@ import { until } from '../kit/until.ts'
 import { routerTo } from '../network/router.ts'
 
 const SHARED = { capacity: 10, refillRate: 0.001, distributed: true }
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const AT_LEAST_ONCE = { delivery: 'at-least-once' } as const
 const NOT_JOINED = { code: 'ERR_NOT_JOINED' }
 
@@ -34,7 +35,9 @@ describe('calls before the first join', () => {
   it('reach every kind of subscriber in order, except for an aborted publication', async () => {
     await using reader = await createNode({ logger: false })
     const audit = await reader.agent('audit')
-    const subscriptions = [{}, AT_LEAST_ONCE, { queue: 'billing' }].map((options) => audit.subscribe('orders', options))
+    const subscriptions = [AT_MOST_ONCE, AT_LEAST_ONCE, { queue: 'billing' }].map((options) =>
+      audit.subscribe('orders', options)
+    )
     await Promise.all(subscriptions.map(({ ready }) => ready))
     const received = subscriptions.map(collect)
 
@@ -226,7 +229,7 @@ describe('a node that has not joined', () => {
   it('serves its own agents and subscribers at once', async () => {
     await using cut = await createCutOff()
     const { mesh, node, agent } = cut
-    const received = [{}, AT_LEAST_ONCE].map((options) => collect(agent.subscribe('orders', options)))
+    const received = [AT_MOST_ONCE, AT_LEAST_ONCE].map((options) => collect(agent.subscribe('orders', options)))
     const queued = collect(agent.subscribe('orders', { queue: 'packers' }))
     const began = mesh.now
     assert.equal((await agent.request('shop', 'hello', { type: 'echo' })).data, 'hello')
@@ -246,7 +249,7 @@ describe('a node that has not joined', () => {
   it('gives a publication to each local and remote subscriber once', async () => {
     await using cut = await createCutOff()
     const { mesh, agent, remote } = cut
-    const kinds = [{}, AT_LEAST_ONCE, { queue: 'packers' }]
+    const kinds = [AT_MOST_ONCE, AT_LEAST_ONCE, { queue: 'packers' }]
     const received = [...kinds.map((kind) => remote.subscribe('orders', kind)), agent.subscribe('orders')].map(collect)
     const published = agent.publish('orders', 1, AT_LEAST_ONCE)
     await mesh.advance(500)

@@ -37,7 +37,7 @@ describe('a node restored from a snapshot', () => {
           receive: async ({ data }): Promise<void> => void (await relay.send('worker', data))
         })
         const subscriptions = [
-          worker.subscribe('plain'),
+          worker.subscribe('plain', { delivery: 'at-most-once' }),
           worker.subscribe('assured', { delivery: 'at-least-once' }),
           worker.subscribe('logged', { durable: true, name: 'audit' })
         ]

@@ -63,7 +63,7 @@ describe('an overlay', () => {
     const heard = await Promise.all(
       mesh.nodes.map(async (node, i) => {
         const listener = await node.agent(`listener-${i}`)
-        const subscription = listener.subscribe('news')
+        const subscription = listener.subscribe('news', { delivery: 'at-most-once' })
         const all: unknown[] = []
         void (async () => {
           for await (const { data } of subscription) all.push(data)

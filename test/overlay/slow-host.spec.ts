@@ -21,7 +21,9 @@ describe('broadcasts among real nodes [slow]', () => {
     await using mesh = await meshOf({ limits }, { limits }, { limits }, { limits })
     const [publisher, ...readers] = mesh.nodes
     const feed = await publisher.agent('feed')
-    const feeds = await Promise.all(readers.map(async (node) => (await node.agent('reader')).subscribe('feed')))
+    const feeds = await Promise.all(
+      readers.map(async (node) => (await node.agent('reader')).subscribe('feed', { delivery: 'at-most-once' }))
+    )
     await Promise.all(feeds.map(({ ready }) => ready))
     const heard = feeds.map((subscription) => record(subscription))
     const services = readers.map(gossipsubOf)

@@ -172,7 +172,7 @@ describe('a broadcast topic of 2 Mbit/s beside a node at 1 Mbit/s [slow]', () =>
       await using mesh = await createMesh({ nodes: Array(8).fill(options), latency: [1, 5] })
       const readers = await Promise.all(mesh.nodes.map((node) => node.agent('reader')))
       const feed = await mesh.nodes[0]!.agent('feed')
-      for (const reader of readers.slice(1, 3)) reader.subscribe('probe')
+      for (const reader of readers.slice(1, 3)) reader.subscribe('probe', { delivery: 'at-most-once' })
       await mesh.advance(10_000)
       let traffic = trafficOf(mesh)
       for (let i = 0; i < 4; i++) {
@@ -185,7 +185,7 @@ describe('a broadcast topic of 2 Mbit/s beside a node at 1 Mbit/s [slow]', () =>
       const slow = uploads.indexOf(Math.max(...uploads))
       assert.ok(uploads[slow]! > BYTES)
       const subscribers = readers.filter((_, i) => i > 0 && (subscribes || i !== slow))
-      const heard = subscribers.map((reader) => record(reader.subscribe('feed')))
+      const heard = subscribers.map((reader) => record(reader.subscribe('feed', { delivery: 'at-most-once' })))
       await mesh.advance(8_000)
       mesh.setLink(slow, { bandwidth: 125_000, latency: [10, 10] })
       traffic = trafficOf(mesh)

@@ -53,7 +53,7 @@ describe('the minimal client page', () => {
     const notes: unknown[] = []
     agent.handle('greet', ({ data }) => `Hi ${data}`)
     agent.receive('note', ({ data }) => void notes.push(data))
-    const news = agent.subscribe('news.>')
+    const news = agent.subscribe('news.>', { delivery: 'at-most-once' })
     await news.ready
     await using client = await connect(node)
 

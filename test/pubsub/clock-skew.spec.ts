@@ -9,9 +9,15 @@ import { readAll, type Seen } from './loops.ts'
 const MINUTE = 60_000
 const HOURS = 180 * MINUTE
 const delivery = 'at-least-once'
-const DURABLE = { durable: true, name: 'audit' } as const
+const DURABLE = { durable: true, name: 'audit', from: 'now' } as const
 const POOL = { queue: 'pool', delivery } as const
-const KINDS: SubscribeOptions[] = [{ delivery }, DURABLE, { from: 'now' }, { queue: 'once' }, POOL]
+const KINDS: SubscribeOptions[] = [
+  { delivery },
+  DURABLE,
+  { from: 'now' },
+  { queue: 'once', delivery: 'at-most-once' },
+  POOL
+]
 const PUBLISHER = 0
 const SUBSCRIBER = 1
 let agents = 0
@@ -100,7 +106,7 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       assertAll(seen, [0, 1])
     })
 
-    it("is found within a gap of another subscription's stream", async () => {
+    it('is found within the backlog of another subscription', async () => {
       await using mesh = await meshOf(2, PUBLISHER)
       const first = await subscribe(mesh, [{ delivery }])
       await isolate(mesh)
@@ -113,50 +119,27 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       assertAll(second, [0, 1])
     })
 
-    it("is found in a peer's replica of a stream", async () => {
+    it('is found before the first frame of a publisher that then returns', async () => {
       await using mesh = await meshOf(3, SUBSCRIBER)
-      await subscribe(mesh, [{ delivery }], 2)
-      const first = await subscribe(mesh, [{ delivery }])
-      await publish(mesh, 'first')
-      await isolate(mesh, SUBSCRIBER)
       await publish(mesh, 'old')
-      const seen = await subscribe(mesh, [{ delivery }], SUBSCRIBER, 'second')
+      const seen = await subscribe(mesh, [{ delivery }])
+      await isolate(mesh, SUBSCRIBER)
       await publish(mesh, 0, 1)
-      mesh.crash(PUBLISHER)
+      mesh.heal()
+      await isolate(mesh)
+      await mesh.advance(40_000)
       await heal(mesh)
-      assertAll(first, ['first', 'old', 0, 1])
-      assertAll(seen, [0, 1])
+      await publish(mesh, 2)
+      assertAll(seen, [0, 1, 2])
     })
 
-    for (const crashes of [true, false]) {
-      it(`is found before the first frame of a publisher that then ${crashes ? 'crashes' : 'returns'}`, async () => {
-        await using mesh = await meshOf(3, SUBSCRIBER)
-        await subscribe(mesh, [{ delivery }], 2)
-        await publish(mesh, 'old')
-        const seen = await subscribe(mesh, [{ delivery }])
-        await isolate(mesh, SUBSCRIBER)
-        await publish(mesh, 0, 1)
-        mesh.heal()
-        if (crashes) mesh.crash(PUBLISHER)
-        else await isolate(mesh)
-        await mesh.advance(40_000)
-        assertAll(seen, [0, 1])
-        if (crashes) return
-        await heal(mesh)
-        await publish(mesh, 2)
-        assertAll(seen, [0, 1, 2])
-      })
-    }
-
-    it('covers a publisher that came and went while it was closed', async () => {
-      await using mesh = await meshOf(3, 2)
+    it('covers a publisher that joined while it was closed', async () => {
+      await using mesh = await meshOf(3, SUBSCRIBER)
       await isolate(mesh)
-      await subscribe(mesh, [DURABLE], 2)
       await subscribe(mesh, [DURABLE])
       await mesh.nodes[SUBSCRIBER]!.stop()
       await heal(mesh)
       await publish(mesh, 0, 1)
-      await mesh.nodes[PUBLISHER]!.stop()
       await (await mesh.restart(SUBSCRIBER)).ready()
       const seen = await subscribe(mesh, [DURABLE])
       await mesh.advance(20_000)
@@ -196,9 +179,9 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       assertAll(seen, [0, 1])
     })
 
-    it('moves to another node with a replicated position [slow]', async () => {
+    it('is the oldest entry of an unread log once its replicated position has moved to another node [slow]', async () => {
       await using mesh = await createMesh({ nodes: 4, disks: true, latency: [1, 20], controlPlane: { voters: [3] } })
-      const kinds = [{ durable: 'replicated', name: 'audit' } as const]
+      const kinds = [{ durable: 'replicated', name: 'audit', from: 'now' } as const]
       mesh.shiftClock(SUBSCRIBER, skew)
       mesh.shiftClock(2, -skew)
       await isolate(mesh)
@@ -208,7 +191,7 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       await publish(mesh, 0, 1)
       const seen = await subscribe(mesh, kinds, 2)
       await heal(mesh)
-      assertAll(seen, [0, 1])
+      assertAll(seen, ['old', 0, 1])
     })
 
     it('is found over real sockets [slow]', async () => {

@@ -6,11 +6,11 @@ import { record } from '../kit/record.ts'
 
 const DURABLE = { durable: true, name: 'audit' } as const
 const KINDS: SubscribeOptions[] = [
-  {},
+  { delivery: 'at-most-once' },
   { delivery: 'at-least-once' },
   DURABLE,
   { from: 'now' },
-  { queue: 'a' },
+  { queue: 'a', delivery: 'at-most-once' },
   { queue: 'b', delivery: 'at-least-once' }
 ]
 const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i)
@@ -41,6 +41,20 @@ async function subscribe(mesh: Mesh, node: number, options: SubscribeOptions, na
 async function publish(mesh: Mesh, node: number, data: number[], options = {}): Promise<void> {
   const shop = await mesh.nodes[node]!.agent('shop')
   await Promise.all(data.map((n) => shop.publish('orders', n, options)))
+}
+
+/** Each publication gets its own frame, so a full queue pauses its cursor in time. */
+async function publishSlowly(mesh: Mesh, node: number, data: number[]): Promise<void> {
+  const shop = await mesh.nodes[node]!.agent('shop')
+  for (const n of data) {
+    await shop.publish('orders', n, { durable: true })
+    await mesh.advance(50)
+  }
+}
+
+function assertLag(mesh: Mesh, value: number): void {
+  const lag = mesh.nodes[0]!.metrics().find(({ name }) => name === 'phoenix_subscription_lag_messages')
+  assert.partialDeepStrictEqual(lag, { values: [{ labels: { agent: 'audit', pattern: 'orders' }, value }] })
 }
 
 describe('a publisher that stops gracefully', () => {
@@ -85,19 +99,16 @@ describe('a publisher that stops gracefully', () => {
     assert.deepEqual(seen.data, range(200))
   })
 
-  it('gives up on a subscriber that never reads, which reports its lag and the unavailable entries', async () => {
+  it('hands its backlog to a subscriber that does not read yet', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })
-    const events = record(mesh.nodes[0]!.events())
-    await subscribe(mesh, 0, { ...DURABLE, maxQueue: { messages: 20 } })
-    await publish(mesh, 1, range(100))
+    const read = await subscribe(mesh, 0, { ...DURABLE, maxQueue: { messages: 20 } })
+    await publishSlowly(mesh, 1, range(100))
     await mesh.run(mesh.nodes[1]!.stop({ timeout: 600_000 }), { limit: 10_000 })
     await mesh.advance(30_000)
-    assert.deepEqual(
-      events.all.flatMap((event) => (event.kind === 'publications-unavailable' ? [[event.from, event.to]] : [])),
-      [[11, 100]]
-    )
-    const lag = mesh.nodes[0]!.metrics().find(({ name }) => name === 'phoenix_subscription_lag_messages')
-    assert.partialDeepStrictEqual(lag, { values: [{ labels: { agent: 'audit', pattern: 'orders' }, value: 100 }] })
+    assertLag(mesh, 100)
+    const seen = read()
+    await mesh.advance(1_000)
+    assert.deepEqual(seen, { data: range(100), gaps: [] })
   })
 
   it('lets its own queue member finish one job and hands the rest to the others', async () => {
@@ -119,37 +130,43 @@ describe('a publisher that stops gracefully', () => {
 })
 
 describe('a durable subscriber behind a publisher that is gone', () => {
-  it('reads what a peer holds, is told of the rest, and gets that if the publisher returns [slow]', async () => {
-    await using mesh = await createMesh({ nodes: 3, disks: true })
-    for (const i of [0, 1]) (await subscribe(mesh, i, DURABLE))()
-    await mesh.nodes[1]!.stop()
-    await publish(mesh, 2, range(1_100))
-    await mesh.nodes[2]!.stop()
-    await mesh.restart(1)
-    const first = (await subscribe(mesh, 1, DURABLE))()
-    await mesh.advance(12_000)
-    const missing = first.data[0]!
-    assert.ok(missing > 0 && missing < 200)
-    assert.deepEqual(first, { data: range(1_100 - missing, missing), gaps: [missing] })
+  it('reports its lag and the unavailable entries, and gets them if the publisher returns', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const events = record(mesh.nodes[0]!.events())
+    const read = await subscribe(mesh, 0, { ...DURABLE, maxQueue: { messages: 20 } })
+    await publishSlowly(mesh, 1, range(100))
+    await mesh.advance(2_000)
+    mesh.crash(1)
+    await mesh.advance(90_000)
+    assert.deepEqual(
+      events.all.flatMap((event) => (event.kind === 'publications-unavailable' ? [[event.from, event.to]] : [])),
+      [[21, 100]]
+    )
+    assertLag(mesh, 100)
+    const first = read()
+    await mesh.advance(1_000)
+    assert.deepEqual(first, { data: range(20), gaps: [80] })
 
-    await mesh.restart(1)
-    const second = (await subscribe(mesh, 1, DURABLE))()
-    await mesh.restart(2)
-    await publish(mesh, 2, [1_100])
+    await mesh.restart(0)
+    const second = (await subscribe(mesh, 0, DURABLE))()
+    await (await mesh.restart(1)).ready()
+    await publish(mesh, 1, [100])
     await mesh.advance(5_000)
-    assert.deepEqual(second, { data: [...range(missing), 1_100], gaps: [] })
+    assert.deepEqual(second, { data: range(81, 20), gaps: [] })
   })
 
-  it('reads a publisher that came and went while the subscriber was down', async () => {
+  it('reads a publisher that came and went while the subscriber was down, once it returns', async () => {
     await using mesh = await createMesh({ nodes: 3, disks: true })
     await mesh.nodes[2]!.stop()
-    for (const i of [0, 1]) (await subscribe(mesh, i, DURABLE))()
+    await subscribe(mesh, 1, DURABLE)
     await mesh.nodes[1]!.stop()
     await (await mesh.restart(2)).ready()
     await publish(mesh, 2, range(20))
     await mesh.nodes[2]!.stop()
     await mesh.restart(1)
     const seen = (await subscribe(mesh, 1, DURABLE))()
+    await mesh.advance(30_000)
+    await mesh.restart(2)
     await mesh.advance(5_000)
     assert.deepEqual(seen, { data: range(20), gaps: [] })
   })

@@ -2,14 +2,15 @@ import assert from 'node:assert/strict'
 import { createNode } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 
-/** 32 of these fill a stream's window, so a cycle blocks after few messages. */
+/** 32 of these fill a link's window. */
 const PAYLOAD = Uint8Array.from({ length: 32_768 }, (_, i) => Math.imul(i * i, 2_654_435_761) >>> 24)
-/** It may grow to about 8 MiB. */
 const SMALL = { maxQueue: { messages: 40, bytes: 2 ** 21 } }
+/** One cursor may hold 80 messages of this log, or 94 with the publications of handlers. */
+const SMALL_LOG = { messages: 100 }
 
-async function setUp(size: number) {
+async function setUp(size: number, retention = {}) {
   const mesh = await createMesh({
-    nodes: Array.from({ length: size }, () => ({ logger: false, compression: false })),
+    nodes: Array.from({ length: size }, () => ({ logger: false, compression: false, limits: { retention } })),
     seed: 1
   })
   const troubles = []
@@ -71,14 +72,15 @@ describe('pubsub: handlers that publish', () => {
     'one at a time': {},
     'with concurrency': { concurrency: 8 },
     'with acknowledgements': { publishing: { delivery: 'at-least-once' } },
-    'with encryption': { publishing: { encrypt: true } },
-    'at most once': { delivery: 'at-most-once', overflow: 'reject' }
+    'with encryption': { publishing: { encrypt: true } }
   })) {
     it(`hold back their own agent's burst while they feed themselves, ${title}`, async () => {
-      await using t = await setUp(1)
+      await using t = await setUp(1, SMALL_LOG)
       const pricing = await t.stage(0, 'orders.>', priced, { ...SMALL, ...options })
-      t.burst(pricing.agent, 'orders.created', 200, 1)
-      await t.expect(2, () => [pricing.handled], [400])
+      const burst = t.burst(pricing.agent, 'orders.created', 500, 1)
+      await t.mesh.advance(1)
+      assert.ok(burst.published < 150, `${burst.published} published`)
+      await t.expect(3, () => [pricing.handled], [1_000])
       assert.ok(pricing.longestQueue <= 40, `${pricing.longestQueue} queued`)
     })
   }
@@ -100,14 +102,39 @@ describe('pubsub: handlers that publish', () => {
     })
   }
 
-  it('feed each other at most once, over links that have run out of credit', async () => {
-    await using t = await setUp(2)
-    const options = { delivery: 'at-most-once', overflow: 'reject', maxQueue: { messages: 10 } }
-    const a = await t.stage(0, 'a.*', (topic) => (topic === 'a.new' ? Array(4).fill('b') : []), options)
-    const b = await t.stage(1, 'b', () => ['a.done'], options)
-    t.burst(b.agent, 'a.new', 100)
-    await t.expect(4, () => [a.handled, b.handled], [500, 400])
-  })
+  for (const [title, nodes, options] of [
+    ['on one node', [0, 0, 0], {}],
+    ['on two nodes', [0, 1, 0], {}],
+    ['on three nodes', [0, 1, 2], {}],
+    ['of queue groups', [0, 1, 2], { queue: 'workers' }],
+    ['of subscriptions with `from`', [0, 1, 2], { from: 'now' }]
+  ]) {
+    it(`pass a burst that exceeds the log around a ring ${title}`, async () => {
+      await using t = await setUp(Math.max(...nodes) + 1, SMALL_LOG)
+      const own = (name) => ({ ...SMALL, ...options, ...(options.queue && { queue: name }) })
+      const a = await t.stage(nodes[0], 'a.*', (topic) => (topic === 'a.new' ? ['b'] : []), own('a'))
+      const b = await t.stage(nodes[1], 'b', () => ['c'], { ...own('b'), delay: 3 })
+      const c = await t.stage(nodes[2], 'c', () => ['a.done'], own('c'))
+      t.burst(await t.agentOn(nodes[2]), 'a.new', 600, 1)
+      await t.expect(20, () => [a.handled, b.handled, c.handled], [1_200, 600, 600])
+    })
+  }
+
+  for (const nodes of [1, 2]) {
+    it(`shed messages at most once rather than block each other forever, on ${nodes} node(s)`, async () => {
+      await using t = await setUp(nodes)
+      const options = { delivery: 'at-most-once', overflow: 'reject', maxQueue: { messages: 10 } }
+      const a = await t.stage(0, 'a.*', (topic) => (topic === 'a.new' ? Array(4).fill('b') : []), options)
+      const b = await t.stage(nodes - 1, 'b', () => ['a.done'], options)
+      const burst = t.burst(b.agent, 'a.new', 100)
+      await t.mesh.advance(120_000)
+      assert.equal(burst.published, 100)
+      assert.deepEqual(new Set(t.troubles.splice(0).map(({ kind }) => kind)), new Set(['overflow']))
+      const before = [a.handled, b.handled]
+      t.burst(b.agent, 'a.new', 1)
+      await t.expect(1, () => [a.handled, b.handled], [before[0] + 5, before[1] + 4])
+    })
+  }
 
   it('form a chain whose stages share the streams between two nodes', async () => {
     await using t = await setUp(2)
@@ -117,16 +144,23 @@ describe('pubsub: handlers that publish', () => {
     await t.expect(10, () => stages.map(({ handled }) => handled), [80, 160, 320, 640])
   })
 
-  it('feed their own queue group while a burst fills its backlog', async () => {
+  it('feed their own queue group while a burst fills the log', async () => {
+    await using t = await setUp(1, SMALL_LOG)
+    const pricing = await t.stage(0, 'orders.>', priced, { queue: 'pricing', delay: 20 })
+    t.burst(await t.agentOn(0), 'orders.created', 300, 1)
+    await t.expect(15, () => [pricing.handled], [600])
+  })
+
+  it('feed their own queue group with more than its window', async () => {
     await using t = await setUp(1)
     const next = (topic) => [...priced(topic), ...priced(topic)]
     const pricing = await t.stage(0, 'orders.>', next, { queue: 'pricing', delay: 20 })
-    t.burst(await t.agentOn(0), 'orders.created', 50, Buffer.concat(Array(32).fill(PAYLOAD)))
-    await t.expect(8, () => [pricing.handled], [150])
+    t.burst(await t.agentOn(0), 'orders.created', 25, Buffer.concat(Array(32).fill(PAYLOAD)))
+    await t.expect(8, () => [pricing.handled], [75])
   })
 
   it('pass backpressure up a chain, and lose nothing behind a stage that takes 20 s for a message', async () => {
-    await using t = await setUp(2)
+    await using t = await setUp(2, { messages: 25 })
     const first = await t.stage(0, 'first', () => ['second'], SMALL)
     await t.stage(1, 'second', () => ['model'], SMALL)
     const model = await t.stage(0, 'model', () => [], { ...SMALL, delay: 20_000 })
@@ -140,8 +174,8 @@ describe('pubsub: handlers that publish', () => {
     )
   })
 
-  it('get an error when a cycle has used up its room, and then finish every accepted message', async () => {
-    await using t = await setUp(1)
+  it('get an error when a cycle has filled the log, and then finish every accepted message', async () => {
+    await using t = await setUp(1, SMALL_LOG)
     const crawler = await t.agentOn(0)
     let [accepted, handled, refusal] = [1, 0, undefined]
     const crawl = async () => {
@@ -154,29 +188,32 @@ describe('pubsub: handlers that publish', () => {
     }
     await t.mesh.run(crawler.subscribe('pages', crawl, SMALL).ready)
     t.burst(crawler, 'pages', 1)
-    await t.mesh.advance(7_000)
-    assert.equal(refusal?.code, 'ERR_QUEUE_FULL')
-    assert.match(refusal.message, /its own handler.*maxQueue\.bytes/)
-    assert.ok(accepted > 256)
+    await t.mesh.advance(70_000)
+    assert.equal(refusal?.code, 'ERR_TIMEOUT')
+    assert.match(refusal.message, /log is full of what the subscription of agent "agent-0" to "pages"/)
+    assert.partialDeepStrictEqual(refusal.details.subscription, { agent: 'agent-0', pattern: 'pages' })
+    assert.ok(accepted > SMALL_LOG.messages, `${accepted} accepted`)
     assert.equal(handled, accepted)
   })
 
   it('are retried if they do not catch that error', async () => {
-    await using t = await setUp(1)
-    const next = (topic) => Array(topic.length < 5 ? 10 : 0).fill(`${topic}x`)
+    await using t = await setUp(1, SMALL_LOG)
+    // The log has room for the pages of one section, but not for those of both.
+    const next = (topic) => ({ site: ['section', 'section'], section: Array(70).fill('page'), page: [] })[topic]
     const crawler = await t.stage(0, '*', next, SMALL)
-    t.burst(crawler.agent, 'xx', 1)
-    await t.mesh.advance(60_000)
+    t.burst(crawler.agent, 'site', 1)
+    await t.mesh.advance(120_000)
     assert.deepEqual(t.troubles, [])
     // A retry repeats the publications that its first attempt had made.
-    assert.ok(crawler.handled >= 1_111, `${crawler.handled} handled`)
+    assert.ok(crawler.handled > 143, `${crawler.handled} handled`)
   })
 
   it("hold back their own agent's burst if they are only slow", async () => {
-    await using t = await setUp(1)
+    await using t = await setUp(1, SMALL_LOG)
     const model = await t.stage(0, 'model', () => [], { delay: 5_200 })
     const burst = t.burst(model.agent, 'model', 100_000, 1)
     await t.mesh.advance(120_000)
+    assert.deepEqual(t.troubles, [])
     assert.ok(burst.published < 2_000, `${burst.published} published`)
   })
 
@@ -197,10 +234,10 @@ describe('pubsub: handlers that publish', () => {
     await t.expect(15, () => [handled], [3_000])
   })
 
-  for (const [title, path, seconds] of [
-    ['an agent on their node', [0], 30],
-    ['an agent on another node', [1], 30],
-    ['a chain of agents, which no probe can follow', [1, 0], 130]
+  for (const [title, path] of [
+    ['an agent on their node', [0]],
+    ['an agent on another node', [1]],
+    ['a chain of agents', [1, 0]]
   ]) {
     it(`may leave the publishing to ${title}`, async () => {
       await using t = await setUp(2)
@@ -223,7 +260,7 @@ describe('pubsub: handlers that publish', () => {
       }
       await t.mesh.run(pricing.subscribe('orders.>', handler, SMALL).ready)
       t.burst(await t.agentOn(1), 'orders.created', 60, 1)
-      await t.expect(seconds, () => [handled], [180])
+      await t.expect(30, () => [handled], [180])
     })
   }
 

@@ -9,7 +9,11 @@ const SEEDS =
     : [Number(process.env.SEED)]
 
 /** Nodes subscribe while others publish. After `ready`, each must get every message in publisher order. */
-async function scenario(seed: number, options: TestMeshOptions): Promise<{ fences: number; gossip: number }> {
+async function scenario(
+  seed: number,
+  delivery: 'at-most-once' | 'at-least-once',
+  options: TestMeshOptions
+): Promise<{ fences: number; gossip: number }> {
   const { random } = seededRng(`scenario ${seed}`)
   const mesh = await createTestMesh(7, { seed, latency: [1, 40], rumour: [1, 300], ...options })
   const { nodes, world } = mesh
@@ -23,7 +27,7 @@ async function scenario(seed: number, options: TestMeshOptions): Promise<{ fence
   }
   const subscribe = async (index: number) => {
     const pattern = ['orders.>', 'orders.*.created', '*.eu.>', 'orders.eu.created'][Math.floor(random() * 4)]!
-    const subscription = nodes[index]!.pubsub.subscribe(pattern)
+    const subscription = nodes[index]!.pubsub.subscribe(pattern, { delivery })
     const read = collect(subscription)
     await subscription.ready
     const from = new Map(published)
@@ -73,13 +77,20 @@ async function scenario(seed: number, options: TestMeshOptions): Promise<{ fence
 describe('the first message after ready', () => {
   for (const { seeds, label } of seedTiers(SEEDS, 3)) {
     it(`is never missed over links ${label}`, async () => {
-      for (const seed of seeds) await scenario(seed, { loss: 0.02 })
+      for (const seed of seeds) await scenario(seed, 'at-most-once', { loss: 0.02 })
+    })
+
+    it(`is never missed by a cursor ${label}`, async () => {
+      for (const seed of seeds) await scenario(seed, 'at-least-once', { loss: 0.05 })
     })
 
     it(`is never missed on lossy broadcast channels or during path changes ${label}`, async () => {
       const sum = { fences: 0, gossip: 0 }
       for (const seed of seeds) {
-        const { fences, gossip } = await scenario(seed, { loss: 0.05, limits: { directFanout: 2, settle: 500 } })
+        const { fences, gossip } = await scenario(seed, 'at-most-once', {
+          loss: 0.05,
+          limits: { directFanout: 2, settle: 500 }
+        })
         sum.fences += fences
         sum.gossip += gossip
       }

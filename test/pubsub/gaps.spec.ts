@@ -67,19 +67,24 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     }
   })
 
-  it('when a publisher stops before a slow reader has fetched its log', async () => {
-    await using mesh = await createMesh({ nodes: 2 })
-    const subscription = await open(mesh, 0, { ...LOG, maxQueue: { messages: 20 } })
-    await publish(mesh, 1, numbers(50))
-    await assert.rejects(mesh.nodes[1]!.stop(), { code: 'ERR_ABANDONED', details: { publications: 40 } })
-    const seen = readAll(subscription)
-    await mesh.advance(15_000)
-    assert.deepEqual(seen, { data: numbers(10), gaps: ['publisher-gone'] })
-  })
+  for (const [name, kind] of Object.entries({ plain: STREAM, from: LOG })) {
+    it(`when a publisher stops without draining before a slow reader has read its log: ${name}`, async () => {
+      await using mesh = await createMesh({ nodes: 2 })
+      const subscription = await open(mesh, 0, { ...kind, maxQueue: { messages: 20 } })
+      await publish(mesh, 1, numbers(20))
+      await mesh.advance(100)
+      await publish(mesh, 1, numbers(50).slice(20))
+      await mesh.nodes[1]!.stop({ drain: false })
+      const seen = readAll(subscription)
+      await mesh.advance(15_000)
+      assert.deepEqual(seen, { data: numbers(20), gaps: ['publisher-gone'] })
+    })
+  }
 
   it('when a publisher stops with batches that its link has not taken', async () => {
     await using mesh = await createMesh({ nodes: 2 })
-    const [seen] = await read(mesh, 0, STREAM)
+    // The publisher would wait for the link of a subscription without `from`.
+    const [seen] = await read(mesh, 0, LOG)
     // An unread at-most-once subscription withholds the link's credit.
     await open(mesh, 0, { overflow: 'reject', maxQueue: { messages: 2 } }, 'bulk')
     const shop = await mesh.nodes[1]!.agent('shop')
@@ -96,39 +101,6 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     assert.deepEqual(seen, { data: [], gaps: ['publisher-gone'] })
   })
 
-  it('when its peers hold only later publications of a lost publisher', async () => {
-    await using mesh = await createMesh({ nodes: 3 })
-    const [seen] = await read(mesh, 0, STREAM)
-    await mesh.advance(1_000)
-    mesh.partition([0], [1, 2])
-    await publish(mesh, 2, [0])
-    await mesh.advance(8_000)
-    await read(mesh, 1, STREAM)
-    await publish(mesh, 2, [1])
-    await mesh.advance(1_000)
-    mesh.crash(2)
-    mesh.heal()
-    await mesh.advance(60_000)
-    assert.deepEqual(seen, { data: [], gaps: ['publisher-gone'] })
-  })
-
-  it('when a publisher cannot write to its log, also if the subscription was closed', async () => {
-    await using mesh = await createMesh({ nodes: 3, disks: true })
-    const [live] = await read(mesh, 0, DURABLE)
-    const other = readAll(await open(mesh, 0, LOG, 'other'))
-    await (await open(mesh, 1, DURABLE)).close()
-    await publish(mesh, 2, [0], 'orders', { durable: true })
-    mesh.disk(2).syncFailure = 1
-    await publish(mesh, 2, [1])
-    await mesh.advance(1_000)
-    mesh.disk(2).syncFailure = 0
-    await publish(mesh, 2, [2], 'orders', { durable: true })
-    const [resumed] = await read(mesh, 1, DURABLE)
-    await mesh.advance(1_000)
-    for (const one of [live, resumed]) assert.deepEqual(one, { data: [0, 2], gaps: ['unlogged'] })
-    assert.deepEqual(other.gaps, [])
-  })
-
   it('for a publication that is too large for its node', async () => {
     await using mesh = await createMesh({ nodes: [{ limits: { decodedBytes: 2 ** 20 } }, {}] })
     const seen = await read(mesh, 0, STREAM, LOG)
@@ -140,7 +112,7 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
   it('when a publisher has overwritten its log before the two nodes meet [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     // A node that is cut off accepts publications only for a subscriber that it knows.
-    readAll(await open(mesh, 1, {}, '*'))
+    readAll(await open(mesh, 1, { delivery: 'at-most-once' }, '*'))
     mesh.partition([0], [1])
     await mesh.advance(10_000)
     const seen = await read(mesh, 0, STREAM, LOG, QUEUE)
@@ -200,6 +172,38 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
 })
 
 describe('an acknowledged subscription gets no ERR_GAP', () => {
+  it('when a publisher stops before a slow reader has read its log', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const subscription = await open(mesh, 0, { ...LOG, maxQueue: { messages: 20 } })
+    await publish(mesh, 1, numbers(20))
+    await mesh.advance(100)
+    await publish(mesh, 1, numbers(50).slice(20))
+    await mesh.nodes[1]!.stop()
+    const seen = readAll(subscription)
+    await mesh.advance(15_000)
+    assert.deepEqual(seen, { data: numbers(50), gaps: [] })
+  })
+
+  it('when a publisher cannot write to its log for a while, also if the subscription was closed', async () => {
+    await using mesh = await createMesh({ nodes: 3, disks: true })
+    const [live] = await read(mesh, 0, DURABLE)
+    const other = readAll(await open(mesh, 0, LOG, 'other'))
+    await (await open(mesh, 1, DURABLE)).close()
+    await publish(mesh, 2, [0], 'orders', { durable: true })
+    mesh.disk(2).syncFailure = 1
+    await publish(mesh, 2, [1])
+    await mesh.advance(1_000)
+    await assert.rejects(publish(mesh, 2, ['refused']), { code: 'ERR_STORAGE' })
+    mesh.disk(2).syncFailure = 0
+    await mesh.advance(2_000)
+    await publish(mesh, 2, [2], 'orders', { durable: true })
+    await mesh.restart(2)
+    const [resumed] = await read(mesh, 1, DURABLE)
+    await mesh.advance(5_000)
+    for (const one of [live, resumed]) assert.deepEqual(one, { data: [0, 1, 2], gaps: [] })
+    assert.deepEqual(other.gaps, [])
+  })
+
   it('when a diskless publisher is redeployed under its identity, or a ttl or filter drops a publication', async () => {
     await using mesh = await createMesh({ nodes: 2, latency: [5, 10] })
     const filter = ({ data }: { data: unknown }) => data !== 'unwanted'
@@ -235,7 +239,7 @@ describe('an acknowledged subscription gets no ERR_GAP', () => {
     const seen = await read(mesh, 0, STREAM, LOG)
     await mesh.advance(1_000)
     // A node that is cut off accepts publications only for a subscriber that it knows.
-    readAll(await open(mesh, 1, {}, 'other'))
+    readAll(await open(mesh, 1, { delivery: 'at-most-once' }, 'other'))
     mesh.partition([0], [1])
     await publish(mesh, 1, numbers(OVERFLOW), 'other')
     await mesh.advance(70_000)
@@ -248,7 +252,7 @@ describe('an acknowledged subscription gets no ERR_GAP', () => {
     for (const one of seen) assert.deepEqual(one, { data: [0], gaps: [] })
   })
 
-  it('when a crashed publisher has left only other topics with its peers', async () => {
+  it('when a publisher crashes after publishing only other topics', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     const [seen] = await read(mesh, 0, STREAM)
     await publish(mesh, 2, [0])

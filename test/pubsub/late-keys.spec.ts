@@ -7,7 +7,7 @@ const ENCRYPTED = { encrypt: true } as const
 const [RELAY, PUBLISHER, READER] = [0, 1, 2]
 
 async function read(mesh: Mesh, node: number): Promise<unknown[]> {
-  const subscription = (await mesh.nodes[node]!.agent('reader')).subscribe('orders.>')
+  const subscription = (await mesh.nodes[node]!.agent('reader')).subscribe('orders.>', { delivery: 'at-most-once' })
   await subscription.ready
   const seen: unknown[] = []
   const loop = async (): Promise<void> => {

@@ -5,9 +5,16 @@ import type { SubscribeOptions } from '../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { record } from '../kit/record.ts'
 
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const RELIABLE = { delivery: 'at-least-once' } as const
 const TOTAL = { ordering: 'total', timeout: 30_000 } as const
-const KINDS: SubscribeOptions[] = [{}, RELIABLE, { from: 'now' }, { queue: 'once' }, { queue: 'pool', ...RELIABLE }]
+const KINDS: SubscribeOptions[] = [
+  AT_MOST_ONCE,
+  RELIABLE,
+  { from: 'now' },
+  { queue: 'once', ...AT_MOST_ONCE },
+  { queue: 'pool', ...RELIABLE }
+]
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 
 /** Node 0 publishes. With `directFanout: 1`, it broadcasts to the other two. */
@@ -23,7 +30,7 @@ function cutOff(mesh: Mesh, node: number): void {
   )
 }
 
-async function read(mesh: Mesh, node: number, topic: string, options: SubscribeOptions = {}): Promise<unknown[]> {
+async function read(mesh: Mesh, node: number, topic: string, options: SubscribeOptions): Promise<unknown[]> {
   const subscription = (await mesh.nodes[node]!.agent(`${topic}-${node}`)).subscribe(topic, options)
   await subscription.ready
   const seen: unknown[] = []
@@ -75,13 +82,14 @@ describe('subscriptions during an outage', () => {
     it(`get each publication once and in order if the ${side} is away for 60 s`, async () => {
       await using mesh = await meshWith({ directFanout }, { controlPlane: { expect: 1 } })
       const kinds = (i: number): Record<string, [SubscribeOptions, object?]> => ({
-        plain: [{}],
+        plain: [AT_MOST_ONCE],
         reliable: [RELIABLE],
         log: [{ from: 'now' }],
         durable: [{ durable: true, name: 'audit' }],
-        queue: [{ queue: `a${i}` }],
+        queue: [{ queue: `a${i}`, ...AT_MOST_ONCE }],
         work: [{ queue: `b${i}`, ...RELIABLE }],
-        sealed: [{}, { encrypt: true }],
+        sealed: [AT_MOST_ONCE, { encrypt: true }],
+        sealedReliable: [RELIABLE, { encrypt: true }],
         replicated: [{ durable: 'replicated', name: 'audit' }, { durable: 'replicated' }]
       })
       const seen = new Map<string, unknown[]>()
@@ -101,12 +109,12 @@ describe('subscriptions during an outage', () => {
   }
 
   for (const [way, directFanout, options] of [
-    ['links', 32, {}],
-    ['a broadcast', 1, {}],
-    ['streams', 32, RELIABLE]
+    ['links', 32, AT_MOST_ONCE],
+    ['a broadcast', 1, AT_MOST_ONCE],
+    ['cursors', 32, RELIABLE]
   ] as const) {
     it(`stop the producer when the backlog on ${way} is full and all are absent`, async () => {
-      await using mesh = await meshWith({ directFanout })
+      await using mesh = await meshWith({ directFanout, retention: { bytes: 8 * 2 ** 20 } })
       const seen = [await read(mesh, 1, 'video', options), await read(mesh, 2, 'video', options)]
       const publish = await publisherOf(mesh)
       cutOff(mesh, 0)
@@ -123,7 +131,7 @@ describe('subscriptions during an outage', () => {
 
   it('drop the excess of an absent subscriber with an event, so that the others go on', async () => {
     await using mesh = await meshWith({ linkQueueBytes: 100_000 })
-    const [absent, present] = [await read(mesh, 1, 'video'), await read(mesh, 2, 'video')]
+    const [absent, present] = [await read(mesh, 1, 'video', AT_MOST_ONCE), await read(mesh, 2, 'video', AT_MOST_ONCE)]
     const publish = await publisherOf(mesh)
     const events = record(mesh.nodes[0]!.events())
     cutOff(mesh, 1)
@@ -161,7 +169,7 @@ describe('subscriptions during an outage', () => {
   for (const isLost of [true, false]) {
     it(`report ${isLost ? 'a small publication that is lost' : 'no delivered publication'} when a link fails`, async () => {
       await using mesh = await meshWith({ resumeTimeout: 3_000 })
-      await read(mesh, 1, 'orders')
+      await read(mesh, 1, 'orders', AT_MOST_ONCE)
       await read(mesh, 1, 'other', RELIABLE)
       const publish = await publisherOf(mesh)
       const events = record(mesh.nodes[0]!.events())

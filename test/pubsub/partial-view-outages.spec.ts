@@ -19,7 +19,7 @@ async function meshOf(seed: number, options: object = CROWDED): Promise<Mesh> {
 async function topicOn(mesh: Mesh, pattern = 'orders.new') {
   const seen = numbers(NODES - 1).map((): unknown[] => [])
   for (const [node, list] of seen.entries()) {
-    const subscription = (await mesh.nodes[node]!.agent('reader')).subscribe(pattern)
+    const subscription = (await mesh.nodes[node]!.agent('reader')).subscribe(pattern, { delivery: 'at-most-once' })
     await subscription.ready
     const loop = async (): Promise<void> => {
       for await (const { data } of subscription) list.push(data.n)

@@ -10,7 +10,7 @@ const KINDS: SubscribeOptions[] = [
   { durable: true, name: 'audit' },
   { from: 'now' },
   { from: 'start' },
-  { queue: 'once' },
+  { queue: 'once', delivery: 'at-most-once' },
   { queue: 'pool', delivery }
 ]
 const MEMBERS = 2
@@ -46,7 +46,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
       await using mesh = await crowdedMesh()
       const [publisher, subscriber] = strangers(mesh)
       const shop = await mesh.nodes[publisher]!.agent('shop')
-      const seen = await subscribe(mesh, subscriber, pattern, [{}, ...KINDS])
+      const seen = await subscribe(mesh, subscriber, pattern, [{ delivery: 'at-most-once' }, ...KINDS])
       await Promise.all(numbers(20).map((n) => shop.publish('orders.new', n)))
       await mesh.nodes[publisher]!.stop()
       await mesh.advance(20_000)
@@ -104,7 +104,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     await mesh.advance(40_000)
     assert.deepEqual(
       seen,
-      KINDS.map(({ from }) => ({ data: from === 'start' ? ['old', 0, 1, 2] : [0, 1, 2], gaps: [] }))
+      KINDS.map(({ from, durable }) => ({ data: from === 'start' || durable ? ['old', 0, 1, 2] : [0, 1, 2], gaps: [] }))
     )
   })
 

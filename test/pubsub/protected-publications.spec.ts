@@ -3,6 +3,7 @@ import type { Message, Node } from '../../src/index.ts'
 import { createMesh, type Mesh, type SimulatedNodeOptions } from '../../src/testing/index.ts'
 
 const ASKED = [{ sign: true }, { authenticate: true }, { encrypt: true }, { sign: true, encrypt: true }]
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const SECRET = 'what nobody else is to read'
 
 /** Subscribes an agent and collects its publications. */
@@ -18,8 +19,9 @@ async function hear(mesh: Mesh, node: Node, agent: string, options: object = {})
 
 describe('protected publications', () => {
   const roads: Record<string, [SimulatedNodeOptions, subscribe: object, publish: object]> = {
-    'from host to host': [{}, {}, {}],
-    'by gossip': [{ limits: { directFanout: 0 } }, {}, {}],
+    'from host to host': [{}, AT_MOST_ONCE, {}],
+    'to a cursor': [{}, {}, {}],
+    'by gossip': [{ limits: { directFanout: 0 } }, AT_MOST_ONCE, {}],
     'from a log': [{}, { delivery: 'at-least-once', name: 'audit', durable: true, from: 'start' }, { durable: true }],
     'in total order': [{}, {}, { ordering: 'total' }]
   }

@@ -10,6 +10,7 @@ const STRICT = { security: { ...ROTATION, policy: [{ type: 'pay', sign: true }] 
 const EXPIRY = 7_000
 const SIGNED = { type: 'pay', sign: true, encrypt: true, durable: true } as const
 const DURABLE = { durable: true, name: 'ledger', from: 'start' } as const
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const MINUTE = 60_000
 
 function withNodes(count: number, work: (mesh: Mesh) => Promise<void>, more: Partial<MeshOptions> = {}): Promise<void> {
@@ -45,7 +46,7 @@ const keyOf = (node: Node): string => node.keys.list().find(({ agent, inUse }) =
 
 describe('publications whose signing key has expired', () => {
   const backlogs: Record<string, [subscribe: object, publish?: object]> = {
-    'an at-most-once queue': [{}],
+    'an at-most-once queue': [AT_MOST_ONCE],
     'a spill file': [{ overflow: 'spill-to-disk', maxQueue: { messages: 2 } }],
     'an at-least-once queue': [{ delivery: 'at-least-once' }],
     'a queue group': [{ queue: 'tellers', delivery: 'at-least-once' }],
@@ -107,7 +108,7 @@ describe('publications whose signing key has expired', () => {
     })
   })
 
-  it('are delivered by gap repair [slow]', async () => {
+  it('are delivered from the log after a partition [slow]', async () => {
     await withNodes(2, async (mesh) => {
       const seen = read(await subscribe(mesh, 1, { delivery: 'at-least-once' }))
       const pay = await publisherOn(mesh)
@@ -119,20 +120,6 @@ describe('publications whose signing key has expired', () => {
       mesh.heal()
       await mesh.advance(MINUTE)
       assert.deepEqual(seen, [0, 1])
-    })
-  })
-
-  it("are delivered from a replica with another member's copy of the certificate", async () => {
-    await withNodes(3, async (mesh) => {
-      read(await subscribe(mesh, 1, DURABLE))
-      await mesh.run((await subscribe(mesh, 2, DURABLE)).close())
-      await (await publisherOn(mesh))(1, { ...SIGNED, encrypt: false })
-      await mesh.advance(1_000)
-      mesh.crash(0)
-      await mesh.advance(MINUTE)
-      const seen = read(await subscribe(mesh, 2, DURABLE))
-      await mesh.advance(10_000)
-      assert.deepEqual(seen, [1])
     })
   })
 
@@ -169,7 +156,7 @@ describe('publications whose signing key has expired', () => {
   it('are refused as live traffic', async () => {
     await withNodes(2, async (mesh) => {
       const events = eventsOf(mesh, 1)
-      const live = read(await subscribe(mesh, 1, {}))
+      const live = read(await subscribe(mesh, 1, AT_MOST_ONCE))
       const acknowledged = read(await subscribe(mesh, 1, { delivery: 'at-least-once' }))
       // The publisher keeps signing with a key that has long expired for the reader.
       mesh.shiftClock(1, 5 * MINUTE)
@@ -186,10 +173,15 @@ describe('publications whose key is revoked', () => {
 
   it('are withheld from subscriptions that have queued them and cached their keys', async () => {
     await withMesh({ nodes: 2, disks: true }, async (mesh) => {
-      const kinds = [{}, { delivery: 'at-least-once' }, DURABLE, { queue: 'tellers', delivery: 'at-least-once' }]
+      const kinds = [
+        AT_MOST_ONCE,
+        { delivery: 'at-least-once' },
+        DURABLE,
+        { queue: 'tellers', delivery: 'at-least-once' }
+      ]
       const subscriptions: Subscription[] = []
       for (const options of kinds) subscriptions.push(await subscribe(mesh, 1, options))
-      const early = read(await subscribe(mesh, 1, {}))
+      const early = read(await subscribe(mesh, 1, AT_MOST_ONCE))
       const pay = await publisherOn(mesh)
       for (const protection of PROTECTIONS) await pay('old', { ...protection, durable: true })
       await mesh.advance(1_000)

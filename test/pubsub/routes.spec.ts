@@ -4,6 +4,9 @@ import type { Publication, WayName } from '../../src/pubsub/common/publication.t
 import type { SubscribeOptions } from '../../src/pubsub/common/types.ts'
 import { collect, createTestMesh, message } from './mesh.ts'
 
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
+/** The ways of a replicated publication, which is not logged. */
+const ways: WayName[] = ['direct', 'local', 'queue']
 const RELIABLE = { delivery: 'at-least-once' } as const
 
 /** A mesh of two nodes. The first is the publisher, with its components exposed. */
@@ -28,10 +31,10 @@ describe('the route of a topic', () => {
     await using pair = await createPair()
     const { time, subscribe, waysOf } = pair
     const kinds: [WayName, 'here' | 'there', SubscribeOptions][] = [
-      ['direct', 'there', {}],
-      ['reliable', 'there', RELIABLE],
-      ['local', 'here', {}],
-      ['reliable-local', 'here', RELIABLE]
+      ['direct', 'there', AT_MOST_ONCE],
+      ['push', 'there', RELIABLE],
+      ['local', 'here', AT_MOST_ONCE],
+      ['local-cursors', 'here', RELIABLE]
     ]
     for (const [way, where, options] of kinds) {
       assert.deepEqual(waysOf('orders'), ['log'])
@@ -41,34 +44,34 @@ describe('the route of a topic', () => {
       await time.advance(1_000)
     }
     await subscribe('there', 'orders', { queue: 'billing' })
-    assert.deepEqual([waysOf('orders'), waysOf('alerts')], [['log', 'queue'], ['log']])
+    assert.deepEqual([waysOf('orders'), waysOf('alerts')], [['log', 'queue', 'local-cursors'], ['log']])
   })
 
   it('can be restricted to some ways and queue groups for one publication', async () => {
     await using pair = await createPair()
     const { time, pubsub, subscribe, submit } = pair
     const seen = {
-      local: collect(await subscribe('here', 'orders')),
-      direct: collect(await subscribe('there', 'orders')),
+      local: collect(await subscribe('here', 'orders', AT_MOST_ONCE)),
+      direct: collect(await subscribe('there', 'orders', AT_MOST_ONCE)),
       reliableLocal: collect(await subscribe('here', 'orders', RELIABLE)),
       reliable: collect(await subscribe('there', 'orders', RELIABLE)),
       billing: collect(await subscribe('there', 'orders', { queue: 'billing' })),
       audit: collect(await subscribe('there', 'orders', { queue: 'audit' }))
     }
-    const restricted = await submit('restricted', { ways: ['direct', 'local', 'queue'], skippedQueues: ['audit'] })
-    await submit('skipping', { skippedQueues: ['billing'] })
+    const restricted = await submit('restricted', { ways, skippedQueues: ['audit'] })
+    await submit('skipping', { ways, skippedQueues: ['billing'] })
     await submit('plain')
     await time.advance(1_000)
     const { local, remote, groups, sequence } = restricted
     assert.deepEqual({ local, remote, groups, sequence }, { local: 1, remote: 1, groups: 1, sequence: 0 })
-    assert.equal(pubsub.stats().retained, 2)
+    assert.equal(pubsub.stats().retained, 1)
     assert.deepEqual(
       Object.fromEntries(Object.entries(seen).map(([name, messages]) => [name, messages.map(({ data }) => data)])),
       {
         local: ['restricted', 'skipping', 'plain'],
         direct: ['restricted', 'skipping', 'plain'],
-        reliableLocal: ['skipping', 'plain'],
-        reliable: ['skipping', 'plain'],
+        reliableLocal: ['plain'],
+        reliable: ['plain'],
         billing: ['restricted', 'plain'],
         audit: ['skipping', 'plain']
       }
@@ -76,10 +79,11 @@ describe('the route of a topic', () => {
   })
 
   it('is not blocked by the full backlog of a skipped queue group', async () => {
-    await using pair = await createPair({ queue: { ...DEFAULT_LIMITS.queue, messages: 1 } })
+    const { log } = DEFAULT_LIMITS
+    await using pair = await createPair({ log: { ...log, retention: { ...log.retention, messages: 1 } } })
     await pair.subscribe('there', 'orders', { queue: 'audit', ...RELIABLE })
     await pair.submit('first')
     assert.throws(() => pair.submit('second'), { code: 'ERR_BACKPRESSURE' })
-    assert.equal((await pair.submit('third', { skippedQueues: ['audit'] })).groups, 0)
+    assert.equal((await pair.submit('third', { ways, skippedQueues: ['audit'] })).groups, 0)
   })
 })

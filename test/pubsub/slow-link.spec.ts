@@ -3,12 +3,13 @@ import type { SubscribeOptions } from '../../src/pubsub/common/types.ts'
 import type { Mesh } from '../../src/testing/mesh.ts'
 import { advanceUntil, assertCrossedOnce, indexOf, payload, SLOW, slowMesh } from './slow-link.ts'
 
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const RELIABLE = { delivery: 'at-least-once' } as const
 const BROADCASTING = { limits: { directFanout: 0 } }
 const FASTER = { bandwidth: 1_000_000, roundTrip: 40 }
 
 /** Subscribes on node 1, or on `node`. Returns the indexes of the payloads, as they arrive. */
-async function subscribe(mesh: Mesh, options: SubscribeOptions = {}, node = 1): Promise<number[]> {
+async function subscribe(mesh: Mesh, options: SubscribeOptions, node = 1): Promise<number[]> {
   const received: number[] = []
   const subscription = (await mesh.nodes[node]!.agent('viewer')).subscribe('frames', options)
   await subscription.ready
@@ -20,7 +21,7 @@ async function subscribe(mesh: Mesh, options: SubscribeOptions = {}, node = 1): 
 
 describe('publications on a slow link', () => {
   const kinds: [string, SubscribeOptions][] = [
-    ['an at-most-once subscription', {}],
+    ['an at-most-once subscription', AT_MOST_ONCE],
     ['an at-least-once subscription', RELIABLE],
     ['a durable subscription', { durable: true, name: 'all' }],
     ['a queue group', { ...RELIABLE, queue: 'viewers' }]
@@ -74,32 +75,20 @@ describe('publications on a slow link', () => {
     assert.deepEqual(received, [0, 1, 2])
   })
 
-  it('are replayed although the first answer outlasts the poll interval', async () => {
+  it('are replayed from the log once', async () => {
     await using mesh = await slowMesh()
     await (await mesh.nodes[0]!.agent('camera')).publish('frames', payload(500_000))
     const received = await mesh.run(subscribe(mesh, { from: 'start' }))
+    await advanceUntil(mesh, () => received.length === 1)
     await assertCrossedOnce(mesh, 500_000)
     assert.deepEqual(received, [0])
   })
 
-  it("are fetched from a distant peer's replica after their publisher has crashed", async () => {
-    await using mesh = await slowMesh({ nodes: 3 })
-    const received = await subscribe(mesh, RELIABLE)
-    await subscribe(mesh, RELIABLE, 2)
-    const camera = await mesh.nodes[0]!.agent('camera')
-    await camera.publish('frames', payload(10), RELIABLE)
-    await camera.publish('frames', payload(400_000, 1))
-    await mesh.advance(1_000)
-    mesh.crash(0, { silent: true })
-    await advanceUntil(mesh, () => received.length === 2, 40_000)
-    assert.deepEqual(received, [0, 1])
-  })
-
   it('are neither repaired nor skipped while they are too large for the broadcast and travel', async () => {
     await using mesh = await slowMesh({ nodes: [BROADCASTING, BROADCASTING] })
-    const received = await subscribe(mesh)
+    const received = await subscribe(mesh, AT_MOST_ONCE)
     // A channel is used once it has two members.
-    await subscribe(mesh, {}, 0)
+    await subscribe(mesh, AT_MOST_ONCE, 0)
     const camera = await mesh.nodes[0]!.agent('camera')
     await mesh.advance(10_000)
     for (const [i, bytes] of [10, 500_000, 10].entries())

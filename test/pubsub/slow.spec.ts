@@ -1,10 +1,17 @@
 import assert from 'node:assert/strict'
+import { DEFAULT_LIMITS } from '../../src/pubsub/common/limits.ts'
 import { collect, createTestMesh, message, type TestNode } from './mesh.ts'
 
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const small = { highWatermark: 20, lowWatermark: 5, maxQueue: { messages: 40, bytes: 2 ** 20 } }
 /** The initial credit must be below the message count. The default is 1,024 frames. */
 const window = { frames: 1_024, bytes: 2 ** 20 }
 const MANY = 3_000
+const log = {
+  ...DEFAULT_LIMITS.log,
+  recent: { messages: 500, bytes: 2 ** 20 },
+  retention: { ...DEFAULT_LIMITS.log.retention, messages: 500 }
+}
 
 /** Publishes messages sequentially. */
 function stream({ pubsub, place }: TestNode, count: number): { done: number; finished: Promise<void> } {
@@ -25,8 +32,8 @@ describe('a slow subscriber', () => {
     const mesh = await createTestMesh(3, { window, limits: { stall: 60_000 } })
     const [a, b, c] = mesh.nodes
     const slow = b!.pubsub.subscribe('n', { ...small, overflow: 'reject' }, 'slow')
-    const fast = b!.pubsub.subscribe('n')
-    const elsewhere = c!.pubsub.subscribe('n')
+    const fast = b!.pubsub.subscribe('n', AT_MOST_ONCE)
+    const elsewhere = c!.pubsub.subscribe('n', AT_MOST_ONCE)
     await mesh.world.time.run(Promise.all([slow.ready, fast.ready, elsewhere.ready]), 5_000)
     const lists = [fast, elsewhere].map(collect)
     const progress = stream(a!, MANY)
@@ -50,7 +57,7 @@ describe('a slow subscriber', () => {
     const mesh = await createTestMesh(2, { window, limits: { stall: 2_000 } })
     const [a, b] = mesh.nodes
     const slow = b!.pubsub.subscribe('n', { ...small, overflow: 'reject' }, 'slow')
-    const fast = b!.pubsub.subscribe('n')
+    const fast = b!.pubsub.subscribe('n', AT_MOST_ONCE)
     await mesh.world.time.run(Promise.all([slow.ready, fast.ready]), 5_000)
     const read = collect(fast)
     const progress = stream(a!, MANY)
@@ -110,8 +117,8 @@ describe('a slow subscriber', () => {
   })
 
   for (const where of ['on another node', 'on the publishing node']) {
-    it(`at least once ${where} blocks for a limited time if unread, then reports the gap [slow]`, async () => {
-      const mesh = await createTestMesh(2, { window, limits: { retention: 2_000, windowBytes: 20_000 } })
+    it(`at least once ${where} blocks at a full log for a limited time if unread, then reports the gap [slow]`, async () => {
+      const mesh = await createTestMesh(2, { window, limits: { log } })
       const [a, b] = mesh.nodes
       const home = where === 'on another node' ? b! : a!
       const slow = home.pubsub.subscribe('n', { ...small, delivery: 'at-least-once' }, 'slow')
@@ -126,37 +133,38 @@ describe('a slow subscriber', () => {
         assert.equal((await mesh.world.time.run(messages.next(), 1_000)).value!.data, taken)
         await mesh.world.time.advance(1_000)
       }
-      assert.equal(slow.stats().dropped, 0)
+      assert.ok(progress.done < 500, `the publisher went on: ${progress.done}`)
       await mesh.world.time.run(progress.finished, 60_000)
       await mesh.world.time.advance(1_000)
       assert.equal(read.length, MANY)
-      const { dropped } = slow.stats()
-      assert.ok(dropped > 0)
-      for (; taken < MANY - dropped; taken++) {
-        assert.equal((await mesh.world.time.run(messages.next(), 1_000)).value!.data, taken)
+      const next = async () => (await mesh.world.time.run(messages.next(), 1_000)).value!.data
+      const readToGap = async () => {
+        for (; ; taken++) assert.equal(await next(), taken)
       }
-      await assert.rejects(mesh.world.time.run(messages.next(), 1_000), {
-        code: 'ERR_GAP',
-        details: { publisher: a!.peer, messages: dropped }
-      })
+      const { code, details } = await readToGap().catch((error) => error)
+      assert.deepEqual([code, details?.publisher, details?.reason], ['ERR_GAP', a!.peer, 'evicted'])
+      for (taken += details.messages; taken < MANY; taken++) assert.equal(await next(), taken)
       await a!.pubsub.publish(message('n', 'again'))
       assert.equal((await mesh.world.time.run(messages.next(), 1_000)).value!.data, 'again')
       await mesh.stop()
     })
   }
 
-  it('that hangs does not block a publisher indefinitely [slow]', async () => {
-    const mesh = await createTestMesh(3, { window, limits: { stall: 2_000 }, timeout: 1e9 })
-    const [a, b, c] = mesh.nodes
-    const dead = b!.pubsub.subscribe('n')
-    const alive = c!.pubsub.subscribe('n')
-    await mesh.world.time.run(Promise.all([dead.ready, alive.ready]), 5_000)
-    const read = collect(alive)
-    mesh.world.crash('node-1', { silent: true })
-    const progress = stream(a!, MANY)
-    await mesh.world.time.run(progress.finished, 60_000)
-    await mesh.world.time.advance(1_000)
-    assert.equal(read.length, MANY)
-    assert.ok(a!.events.some((event) => event.kind === 'undelivered' && event.peer === b!.peer))
-  })
+  for (const delivery of ['at-most-once', 'at-least-once'] as const) {
+    it(`that hangs does not block a publisher indefinitely: ${delivery} [slow]`, async () => {
+      const mesh = await createTestMesh(3, { window, limits: { stall: 2_000 }, timeout: 1e9 })
+      const [a, b, c] = mesh.nodes
+      const dead = b!.pubsub.subscribe('n', { delivery })
+      const alive = c!.pubsub.subscribe('n', { delivery })
+      await mesh.world.time.run(Promise.all([dead.ready, alive.ready]), 5_000)
+      const read = collect(alive)
+      mesh.world.crash('node-1', { silent: true })
+      const progress = stream(a!, MANY)
+      await mesh.world.time.run(progress.finished, 60_000)
+      await mesh.world.time.advance(1_000)
+      assert.equal(read.length, MANY)
+      const isDropped = a!.events.some((event) => event.kind === 'undelivered' && event.peer === b!.peer)
+      assert.equal(isDropped, delivery === 'at-most-once')
+    })
+  }
 })

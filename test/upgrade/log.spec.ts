@@ -3,14 +3,14 @@ import { isSince, readFixture, versionsOf } from '../../scripts/upgrade/fixtures
 import { LIMITS, NOISE, ORDERS } from '../../scripts/upgrade/scenarios/log.ts'
 import type { Node } from '../../src/index.ts'
 import { numbers } from '../kit/numbers.ts'
+import { readCounting } from '../kit/read-counting.ts'
 import { until } from '../kit/until.ts'
-import { readAll } from '../pubsub/loops.ts'
 import { Upgrade } from './kit.ts'
 
 /** Reads the whole log up to the order `last`. Checks that each publication is either read or reported in a gap. */
 async function ordersIn(node: Node, last: number): Promise<number[]> {
   const reader = await node.agent(`reader-${last}`)
-  const { data, gaps } = readAll(reader.subscribe('>', { from: { sequence: 1, publisher: String(node.peerId) } }))
+  const { data, gaps } = readCounting(reader.subscribe('>', { from: { sequence: 1, publisher: String(node.peerId) } }))
   await until('the last order', () => data.includes(last))
   assert.equal(
     gaps.reduce((sum, count) => sum + count, data.length),

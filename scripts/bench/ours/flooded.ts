@@ -18,7 +18,7 @@ const { receive, connect } = mesh(
   { security: { connections: { unlimited: [] } }, limits: { directFanout: 0 } },
   async (node) => {
     const reader = await node.agent('reader')
-    for (const topic of TOPICS) reader.subscribe(`${topic}.>`)
+    for (const topic of TOPICS) reader.subscribe(`${topic}.>`, { delivery: 'at-most-once' })
   }
 )
 

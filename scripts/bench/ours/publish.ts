@@ -39,7 +39,11 @@ async function swarm(job: Job, arrived: () => void): Promise<Swarm> {
 
 async function subscribe(agent: Agent, received: Tally, arrived: () => void): Promise<void> {
   const own = new Tally()
-  const subscription = agent.subscribe(TOPIC, { maxQueue: ROOM, highWatermark: ROOM.messages })
+  const subscription = agent.subscribe(TOPIC, {
+    delivery: 'at-most-once',
+    maxQueue: ROOM,
+    highWatermark: ROOM.messages
+  })
   await subscription.ready
   void (async () => {
     for await (const message of subscription as AsyncIterable<Message<Uint8Array>>) {

@@ -21,7 +21,11 @@ export const replayWindow: Solo = async (job) => {
   const nodes = await joinedNodes(2, { limits: { directFanout: 0 } })
   let heard = 0
   const reader = await nodes[1]!.agent('reader', { receive: () => void heard++ })
-  const subscription = reader.subscribe(TOPIC, { maxQueue: ROOM, highWatermark: ROOM.messages })
+  const subscription = reader.subscribe(TOPIC, {
+    delivery: 'at-most-once',
+    maxQueue: ROOM,
+    highWatermark: ROOM.messages
+  })
   await subscription.ready
   void (async () => {
     for await (const _ of subscription) heard++

@@ -19,6 +19,7 @@ import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import { decodeClock, encodeClock } from '../../../protocols/publish-subscribe/clock-codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import { addPieces, joinPieces, piecesOf } from '../../../protocols/publish-subscribe/compact-frame.ts'
+import * as cursors from '../../../protocols/publish-subscribe/cursor-codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
 import { decodeMissed, encodeMissed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
@@ -76,9 +77,7 @@ compact.add('news', bytes(1, 0, 2, 7, 7, 4), pubsub.SAME_STAMP)
 compact.add('sport', bytes(0x21, 0, 1, 8, 5))
 compact.add('sport', bytes(6))
 
-const entries = new log.EntriesWriter(3)
-entries.add({ sequence: 4, time: 1_700, topic: 'news', bytes: bytes(1, 2) })
-entries.add({ sequence: 6, time: 1_701, topic: 'news', bytes: bytes(3) })
+const header = { session: 5, log: 3, isStored: true, isEnding: false, history: [{ run: 1_700, sequence: 9 }] }
 
 const packet = {
   publisher: 'peer',
@@ -301,79 +300,49 @@ export const delivery: readonly Target[] = [
     values: [{ epoch: 3, channel: 2, from: 4, to: 9, lost: 1 }]
   }),
   target({
-    name: 'publish-subscribe numbered batch',
-    read: pubsub.decodeNumbered,
-    write: pubsub.encodeNumbered,
-    values: [
-      {
-        epoch: 3,
-        stream: 1,
-        lowest: 1,
-        number: 2,
-        token: 4,
-        log: 3,
-        began: 0,
-        before: 4,
-        last: 6,
-        interest: 1,
-        numbers: bytes(1, 1),
-        batch: messages
-      }
-    ]
-  }),
-  target({
-    name: 'publish-subscribe progress',
-    read: pubsub.decodeStreamAck,
-    write: pubsub.encodeStreamAck,
-    values: [{ epoch: 3, stream: 1, received: 4, taken: 2 }]
-  }),
-  target({
-    name: 'publish-subscribe fetch',
-    read: log.decodeFetch,
-    write: log.encodeFetch,
-    values: [
-      {
-        reader: 1,
-        turn: 2,
-        publisher: 'peer',
-        pattern: 'news.*',
-        beginning: 'time',
-        epoch: 3,
-        value: 1_700,
-        messages: 100,
-        bytes: 10_000,
-        history: [{ run: 1_700, sequence: 9 }],
-        creation: { time: 5, age: 6 }
-      }
-    ]
-  }),
-  target({
     name: 'publish-subscribe entries',
-    read: log.decodeEntries,
-    write({ after, entries, ...rest }) {
-      const writer = new log.EntriesWriter(after)
-      for (const entry of entries) writer.add(entry)
-      return writer.finish(rest)
-    },
-    inputs: [undefined, [{ run: 1_700, sequence: 9 }]].map((history) =>
-      entries.finish({
-        reader: 1,
-        turn: 2,
-        epoch: 3,
-        first: 1,
-        last: 9,
-        to: 7,
-        history,
-        diverged: history !== undefined
-      })
-    )
+    read: cursors.decodeEntries,
+    write: ({ entries, batch }) => cursors.encodeEntries(entries, batch),
+    values: [header, undefined].map((header) => ({
+      entries: {
+        header,
+        serial: 1,
+        isLive: true,
+        spans: [{ first: 4, count: 2, time: 1_700, cursors: [[7, 1] as const] }]
+      },
+      batch: messages
+    }))
   }),
   target({
-    name: 'publish-subscribe departed',
-    read: log.decodeDeparted,
-    write: log.encodeDeparted,
-    values: [{ reader: 1, logs: [{ publisher: 'peer', epoch: 3, sequence: 4 }] }]
+    name: 'publish-subscribe notices',
+    read: cursors.decodeNotices,
+    write: cursors.encodeNotices,
+    values: [{ header, notices: [{ id: 7, kind: 'evicted', after: 4, to: 9, messages: 5 }] }]
   }),
+  target({
+    name: 'publish-subscribe backlogs',
+    read: cursors.decodeBacklogs,
+    write: cursors.encodeBacklogs,
+    values: [{ session: 5, backlogs: [{ id: 7, last: 9, messages: 2 }] }]
+  }),
+  target({
+    name: 'publish-subscribe cursor acknowledgements',
+    read: cursors.decodeAcks,
+    write: cursors.encodeAcks,
+    values: [
+      {
+        received: 2,
+        released: 1,
+        acks: [{ id: 7, state: 'paused', received: 9, position: 4, refused: [8] }],
+        seeks: [
+          { id: 8, start: 'position', value: 4, log: 3, history: header.history, creation: undefined },
+          { id: 9, start: 'creation', value: 0, log: 0, history: [], creation: { time: 5, age: 6 } }
+        ],
+        closed: [6]
+      }
+    ]
+  }),
+  target({ name: 'publish-subscribe asks', read: cursors.decodeAsks, write: cursors.encodeAsks, values: [[7, 8]] }),
   target({
     name: 'discovery query',
     read: decodeQuery,
@@ -424,7 +393,7 @@ export const delivery: readonly Target[] = [
     name: 'publish-subscribe missed',
     read: decodeMissed,
     write: encodeMissed,
-    values: [{ reason: 'stopped', messages: 2, reader: 0, queue: 'pool', publisher: 'p', topics: [['jobs', 7]] }]
+    values: [{ reason: 'closed', messages: 2, queue: 'pool', publisher: 'p', topics: ['jobs'] }]
   }),
   target({ name: 'publish-subscribe clock', read: decodeClock, write: encodeClock, values: [{ token: 1, time: 2 }] }),
   target({

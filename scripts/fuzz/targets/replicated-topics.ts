@@ -18,7 +18,7 @@ import { decodeCommand, encodeCommand } from '../../../protocols/replicated-topi
 import type { Command } from '../../../protocols/replicated-topics/messages.ts'
 import { decodeDeadLetter, encodeDeadLetter } from '../../../src/delivery/sender/dead-letters/dead-letter-record.ts'
 import { Draft } from '../../../src/messaging/outgoing/message-builder.ts'
-import { readFinished } from '../../../src/pubsub/log/cursor-store.ts'
+import { readFinished } from '../../../src/pubsub/reader/position-store.ts'
 import { TopicTable } from '../../../src/pubsub/replicated/core/topic-table.ts'
 import { decodeTable, encodeTable } from '../../../src/pubsub/replicated/leader/table-snapshot.ts'
 import { outgoing } from './envelope.ts'

@@ -1,5 +1,6 @@
 import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/outbox/attempt-record.ts'
 import { decodeReference, encodeReference } from '../../../src/delivery/sender/sends/outbox-reference.ts'
+import { decodeCursorRecord, encodeCursorRecord } from '../../../src/pubsub/cursor/cursor-records.ts'
 import { decodePack, decodePackIndex, encodePack, encodePackIndex } from '../../../src/pubsub/log/pack-codec.ts'
 import { ArchiveReader, packArchive } from '../../../src/storage/backup/archive.ts'
 import { encodeManifest, parseManifest } from '../../../src/storage/folder/manifest.ts'
@@ -9,6 +10,8 @@ import { type Target, target } from './target.ts'
 
 const archive: Uint8Array[] = []
 for await (const chunk of packArchive({ open: () => Promise.reject(new Error('no files')) }, [])) archive.push(chunk)
+
+const cursor = { version: 1, log: 7, peer: 'peer', patterns: ['news.*'], position: 4, idle: 1_000 }
 
 /** Parsers of stored data. */
 export const storage: readonly Target[] = [
@@ -45,6 +48,15 @@ export const storage: readonly Target[] = [
         packs: [{ id: 2, last: 4 }],
         evicted: [['logs', { last: 9, time: 1_700 }]]
       }
+    ]
+  }),
+  target({
+    name: 'cursor record',
+    read: decodeCursorRecord,
+    write: encodeCursorRecord,
+    values: [
+      { ...cursor, kind: 'durable', agent: 'reader', name: 'audit', queue: '', finished: undefined },
+      { ...cursor, kind: 'log', agent: '', name: '', queue: 'pool', finished: { to: 9, open: [5, 7] } }
     ]
   }),
   target({

@@ -17,7 +17,14 @@ import {
   requestFields
 } from '../../../src/network/nat/messages.ts'
 import { decodeFields, encodeFields, type Field } from '../../../src/network/nat/protobuf.ts'
-import { readChannels, readInterest } from '../../../src/pubsub/core/interest.ts'
+import {
+  readChannels,
+  readClosedSubscriptions,
+  readCursorDeletion,
+  readCursorInterest,
+  readInterest,
+  readQueueInterest
+} from '../../../src/pubsub/core/interest.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 /** Creates a target for a parser of decoded MessagePack values. */
@@ -75,11 +82,35 @@ export const structures: readonly Target[] = [
   structure('overlay absent holder', readAbsentEntry, [
     { peer: 'peer', name: 'office', until: 7, asOf: 5, summary: { floor: 0, size: 3, heads: [[1, 2]] } }
   ]),
-  structure('publish-subscribe interest', readInterest, {
-    pattern: 'news.*',
-    delivery: 'at-least-once',
-    count: 2,
-    linked: false
+  structure('publish-subscribe interest', readInterest, { pattern: 'news.*', count: 2, linked: false }),
+  structure(
+    'publish-subscribe cursor interest',
+    readCursorInterest,
+    { pattern: 'news.*', agent: 'reader', kind: 'live', seeks: false },
+    { pattern: 'news.>', agent: 'reader', name: 'audit', kind: 'durable', seeks: true }
+  ),
+  target({
+    name: 'publish-subscribe cursor deletion',
+    read: (input) => readCursorDeletion(unpack(input)),
+    write: (deleted) => pack({ deleted }),
+    values: [
+      { pattern: 'news.*', agent: 'reader', name: 'audit', peer: 'peer' },
+      { pattern: 'jobs', queue: 'pool' }
+    ]
+  }),
+  target({
+    name: 'publish-subscribe queue interest',
+    read: (input) => readQueueInterest(unpack(input)),
+    inputs: [pack({ pattern: 'jobs', queue: 'pool', member: 1, acknowledges: true, created: 7, durable: true })]
+  }),
+  target({
+    name: 'publish-subscribe closed subscriptions',
+    read: (input) => readClosedSubscriptions(unpack(input)),
+    write: (all) =>
+      pack(all.map((one) => [one.peer, one.agent, one.name, one.pattern, one.kind === 'replicated', one.idle])),
+    values: [
+      [{ peer: 'peer', agent: 'reader', name: 'audit', pattern: 'news.*', kind: 'durable', seeks: false, idle: 7 }]
+    ]
   }),
   structure('publish-subscribe channels', (value) => [...readChannels(value)], [1, 2, 63]),
   target({

@@ -1,6 +1,5 @@
-/** The fuzz targets for wait reports and probes. Accepted reports are also searched for deadlocks. */
+/** The fuzz target for wait reports. Accepted reports are also searched for deadlocks. */
 
-import { decodePass, decodeProbe, encodePass, encodeProbe } from '../../../protocols/publish-subscribe/wait-codec.ts'
 import { decodeReport, encodeReport } from '../../../protocols/waits/codec.ts'
 import type { Wait, WaitReport } from '../../../protocols/waits/messages.ts'
 import { CycleDetector } from '../../../src/agent/cycles/core/cycle-detector.ts'
@@ -30,14 +29,5 @@ function search(bytes: Uint8Array): WaitReport {
 }
 
 export const waits: readonly Target[] = [
-  target({ name: 'wait report', read: search, write: encodeReport, values: [seed] }),
-  target({
-    name: 'wait probe',
-    read: decodeProbe,
-    write: encodeProbe,
-    values: [
-      { via: 'agent', name: 'a', waiter: 1, maxAge: 2, initiator: 'p', consumer: 3, serial: 4, room: 5, presumed: true }
-    ]
-  }),
-  target({ name: 'wait pass', read: decodePass, write: encodePass, values: [{ waiter: 1, reason: 'cycle', bytes: 9 }] })
+  target({ name: 'wait report', read: search, write: encodeReport, values: [seed] })
 ]

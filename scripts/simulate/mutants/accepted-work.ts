@@ -183,5 +183,30 @@ export const acceptedWork: readonly Mutant[] = [
     file: 'src/consensus/election.ts',
     find: 'holder === undefined || holder.waiter.startsWith(this.#prefix)',
     replace: 'holder === undefined'
+  },
+  // A publication reaches every subscription.
+  {
+    ...ACCEPTED,
+    name: 'a durable subscription stores the position of what it has only queued',
+    seed: 13,
+    file: 'src/pubsub/reader/log-feed.ts',
+    find: 'if (isQueued) this.#writer?.changed(publisher)',
+    replace: 'if (false) this.#writer?.changed(publisher)'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a stop does not count the publications that end with its log',
+    seed: 319,
+    file: 'src/pubsub/drain.ts',
+    find: '(way.unsent?.() ?? 0)',
+    replace: '0'
+  },
+  {
+    ...ACCEPTED,
+    name: 'a closing handler leaves its backlog without an error',
+    seed: 67,
+    file: 'src/pubsub/subscription/reliable-subscription.ts',
+    find: 'if (this.#retries !== undefined) return left',
+    replace: 'if (this.#retries !== undefined) return 0'
   }
 ]

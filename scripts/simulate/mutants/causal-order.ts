@@ -76,6 +76,22 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
+    name: 'a publication on another topic does not list the recipients of the previous one',
+    guarantee,
+    scenario,
+    file: 'src/causality/core/causal-sender.ts',
+    find: 'this.history.set(own, publication.number, publication.updatedAt)',
+    replace: ''
+  },
+  {
+    name: 'a host does not wait for a recipient list that names it',
+    guarantee,
+    scenario,
+    file: 'src/causality/core/transitive-dependencies.ts',
+    find: '? Role.listed : Role.others',
+    replace: '? Role.others : Role.others'
+  },
+  {
     name: "a node's own sends are missing from its causal history",
     guarantee,
     scenario,

@@ -85,7 +85,7 @@ const lostBacklogs: readonly Mutant[] = [
     ...OUTCOMES,
     name: 'a queue group retries its first publications before it has tried others',
     file: 'src/pubsub/queue/core/queue-group.ts',
-    find: 'member.judge.hasStreak && !isEjected',
+    find: 'member.pool.outliers.hasStreak && !isEjected',
     replace: 'false'
   }
 ]

@@ -79,9 +79,9 @@ export const keys: readonly Mutant[] = [
     guarantee: 'subscriptions report every gap',
     scenario: 'protected-backlogs',
     soon: true,
-    file: 'src/pubsub/subscription/reliable-subscription.ts',
-    find: 'retainedSince() : STORED',
-    replace: 'retainedSince() : this.#components.clock.now()'
+    file: 'src/pubsub/reader/log-feed.ts',
+    find: 'offset ? STORED : backlogSince',
+    replace: 'this.#c.clock.now()'
   },
   {
     name: 'a publisher does not supply expired certificates',

@@ -78,7 +78,7 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'if (!judge.isEjected(worker, now) || judge.isFailing(now)) return false',
+    find: 'if (!outliers.isEjected(worker, now) || outliers.isFailing(now)) return false',
     replace: 'if (now >= 0) return false'
   },
   {
@@ -86,7 +86,7 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'member.judge.isFailing(now) ? 0 : ',
+    find: 'member.pool.outliers.isFailing(now) ? 0 : ',
     replace: ''
   },
   {
@@ -94,8 +94,8 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'judge.itemSucceeded(worker, item.assignedAt)',
-    replace: 'judge.itemEnded(item.assignedAt, now)'
+    find: 'outliers.itemSucceeded(worker, item.assignedAt)',
+    replace: 'outliers.itemEnded(item.assignedAt, now)'
   },
   {
     name: 'a queue job that survived an outage runs again',

@@ -131,8 +131,8 @@ const deadLetters: readonly Mutant[] = [
     ...TOPICS,
     name: 'a replicated queue group gives up a publication without a dead letter',
     file: 'src/pubsub/replicated/leader/shared-queue.ts',
-    find: 'this.#window.commit(letter)',
-    replace: 'this.#window.commit()'
+    find: 'this.positions.commit(letter)',
+    replace: 'this.positions.commit()'
   },
   {
     ...TOPICS,

@@ -31,35 +31,35 @@ export const topicViews: readonly Mutant[] = [
     replace: 'for (const listing of this.table.differing(this.table.summary)) {'
   },
   {
-    name: 'a stream does not fetch what was published before its publisher heard of it',
+    name: 'a subscription does not seek what was published before its publisher heard of it',
     guarantee,
     scenario,
-    file: 'src/pubsub/reliable/reliable-repair.ts',
-    find: 'this.#c.learnsLate(publisher, one.created)',
-    replace: 'false'
+    file: 'src/pubsub/reader/log-feed.ts',
+    find: 'return !this.#c.view.learnsLate(publisher, this.subscription.created)',
+    replace: 'return true'
   },
   {
-    name: 'a queue group is given its backlog from the log twice',
+    name: 'a queue group does not get what was published before its publisher heard of it',
     guarantee,
     scenario,
-    file: 'src/pubsub/queue/queue-catch-up.ts',
-    find: 'if (isFirst) this.#beginServing(',
-    replace: 'if (!isFirst) this.#supply(member, { after: 0, to: log.newest, served: [] }, 0); else this.#beginServing('
+    file: 'src/pubsub/queue/queue-cursor.ts',
+    find: 'this.#reread(state, Math.max(floor(), sequenceAt(time)))',
+    replace: 'void state'
   },
   {
     name: 'the unread entries of a lost publisher are not reported',
     guarantee,
     scenario,
-    file: 'src/pubsub/log/log-feed.ts',
-    find: "if (hasLater || reader.stake !== 'matched') return",
+    file: 'src/pubsub/reader/log-feed.ts',
+    find: "if (!isMissing() || source.stake === 'unreported') return",
     replace: 'return'
   },
   {
     name: 'a graceful stop is reported as a gap',
     guarantee,
     scenario,
-    file: 'src/pubsub/log/log-feed.ts',
-    find: "reader.stake = 'complete'",
-    replace: "this.#c.subscription.gap(peer, 'publisher-gone')"
+    file: 'src/pubsub/reader/log-feed.ts',
+    find: "source.stake === 'matched') source.stake = 'complete'",
+    replace: "source.stake === 'matched') this.subscription.gap(source.publisher, 'publisher-gone', 0, () => true)"
   }
 ]

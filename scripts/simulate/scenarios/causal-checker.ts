@@ -10,7 +10,7 @@ import type { SimulationRun } from '../simulation-run.ts'
 import { type Delivery, DeliveryChecker, type TrackedMessage } from './delivery-checker.ts'
 
 /** How a message reached the application. Arrival order is observable only within one path. */
-export type DeliveryPath = 'handler' | 'subscription'
+export type DeliveryPath = 'handler' | 'subscription' | 'inbox'
 
 /** One incarnation of a node: its causal history, its received messages and the peers that it considers gone. */
 interface Incarnation {

@@ -24,6 +24,9 @@ const WARM = 20
 const STALLED = 0.15
 /** The share of runs with only at-most-once subscribers, in which consecutive publications share a causal stamp. */
 const BURSTY = 0.3
+/** The share of messages for one node that are published to one of its own topics, and the number of those topics. */
+const BY_TOPIC = 0.3
+const INBOX_TOPICS = 100
 /** Messages that a node sends per step during faults, so that some are queued. */
 const BURST = 3
 /** Time for in-flight messages to arrive after the faults, in ms. It exceeds any retry delay. */
@@ -115,12 +118,15 @@ class CausalWorkload {
       if (this.#sim.chance.happens(this.#answered)) this.speak(i)
     }
     const agent = await node.agent(`node-${i}`, { receive: ({ data }: { data: number }) => hear(data, 'handler') })
-    const delivery = this.#bursty ? 'at-most-once' : this.#sim.chance.pick(['at-most-once', 'at-least-once'] as const)
-    const subscription = agent.subscribe('news.>', { delivery, overflow: 'reject' })
-    void (async () => {
-      for await (const { data } of subscription) hear(data as number, 'subscription')
-    })().catch(() => {})
-    await subscription.ready
+    const read = async (pattern: string, path: DeliveryPath): Promise<void> => {
+      const delivery = this.#bursty ? 'at-most-once' : this.#sim.chance.pick(['at-most-once', 'at-least-once'] as const)
+      const subscription = agent.subscribe(pattern, { delivery, overflow: 'reject' })
+      void (async () => {
+        for await (const { data } of subscription) hear(data as number, path)
+      })().catch(() => {})
+      await subscription.ready
+    }
+    await Promise.all([read('news.>', 'subscription'), read(`inbox.${i}.>`, 'inbox')])
     this.#agents.set(node, agent)
   }
 
@@ -131,7 +137,7 @@ class CausalWorkload {
     for (let sent = 0; sent < messages; sent++) this.#sendOne(i, topic, messages > 1 ? 0.3 : 0.6)
   }
 
-  /** Sends to one node with probability `direct`, and otherwise publishes. */
+  /** Sends to one node with probability `direct`, and otherwise publishes to all. */
   #sendOne(i: number, topic: string, direct: number): void {
     const { chance } = this.#sim
     const node = this.#mesh.nodes[i]!
@@ -142,8 +148,10 @@ class CausalWorkload {
     const id = this.chronicle.say(node, to)
     if (this.#atOnce) this.chronicle.placed(id)
     const sending: Promise<unknown> =
-      to === undefined
-        ? agent.publish(topic, id, { ordering: 'causal' })
+      to === undefined || chance.happens(BY_TOPIC)
+        ? agent.publish(to === undefined ? topic : `inbox.${to}.${chance.below(INBOX_TOPICS)}`, id, {
+            ordering: 'causal'
+          })
         : agent.send(`node-${to}`, id, anyOptions(chance))
     const placed = sending.then(() => this.chronicle.placed(id))
     this.#sim.watch(this.#mesh, `${id} from node-${i} to ${to === undefined ? 'all' : `node-${to}`}`, placed)

@@ -20,10 +20,11 @@ export class DurableSubscriber {
   readonly #settled = new Map<number, number>()
   #subscription: Subscription | undefined
   #life = 0
-  readonly #disksFail: boolean
+  /** The peer IDs of the nodes that have restarted after a crash. */
+  readonly #restarted: ReadonlySet<string>
 
-  constructor(sim: SimulationRun, mesh: Mesh, node: number, disksFail: boolean) {
-    this.#disksFail = disksFail
+  constructor(sim: SimulationRun, mesh: Mesh, node: number, restarted: ReadonlySet<string>) {
+    this.#restarted = restarted
     this.#sim = sim
     this.#mesh = mesh
     this.#node = node
@@ -68,7 +69,7 @@ export class DurableSubscriber {
     const last = new Map<number, number>()
     const acknowledged = (this.#acknowledged = new Map(this.#settled))
     let held: Entry | undefined
-    for (let isOpen = true; isOpen; ) {
+    for (;;) {
       try {
         for await (const { data } of subscription) {
           if (!lives()) return
@@ -88,16 +89,14 @@ export class DurableSubscriber {
           this.#heard.set(publisher, heard.add(number))
           if (this.#sim.chance.happens(0.1)) await this.#mesh.sleep(this.#sim.chance.between(0, 100))
         }
-        isOpen = false
+        return
       } catch (error) {
-        const { code, details } = error as MeshError
-        isOpen = details?.reason === 'unlogged' && this.#disksFail
-        if (lives() && !isOpen)
-          this.#sim.must(false, 'no gap is reported while the log retains everything', {
-            auditor: this.#node,
-            code,
-            error
-          })
+        if (!lives()) return
+        // A crash can lose unsynced entries that the subscription has already received.
+        const { reason, publisher } = (error as MeshError).details ?? {}
+        const isExcused = reason === 'log-replaced' && this.#restarted.has(publisher as string)
+        this.#sim.must(isExcused, "a gap is reported only after a publisher's crash", { auditor: this.#node, error })
+        if (!isExcused) return
       }
     }
   }

@@ -6,8 +6,8 @@ import { DurableSubscriber, type Entry } from './durable-subscriber.ts'
 import type { Scenario } from './types.ts'
 
 /**
- * Checks that every stored publication reaches each durable subscription in order despite crashes, and that a recorded
- * acknowledgement prevents redelivery.
+ * Checks that every stored publication reaches each durable subscription in order despite crashes and a full log,
+ * and that a recorded acknowledgement prevents redelivery.
  */
 export const durableSubscriptions: Scenario = {
   name: 'durable-subscriptions',
@@ -16,13 +16,20 @@ export const durableSubscriptions: Scenario = {
     const nodes = 2 + chance.below(3)
     // With slow disks, a crash exposes publications that were delivered before they were synced.
     const disks = { syncLatency: [0.2, chance.pick([2, 50, 500])] as const }
-    const mesh = await sim.mesh({ nodes, disks, ...sim.network(HEALTHY_LOSS) })
+    // A small log keeps its entries only because the cursors hold them.
+    const limits = chance.happens(0.5) ? { retention: { messages: 64 } } : {}
+    const mesh = await sim.mesh({
+      nodes: Array.from({ length: nodes }, () => ({ limits })),
+      disks,
+      ...sim.network(HEALTHY_LOSS)
+    })
     const published: { entry: Entry; durable: boolean; watched: TrackedPromise<PublishResult> }[] = []
     const counts = new Map<number, number>()
     const all = Array.from({ length: nodes }, (_, i) => i)
     /** Sync failures are enabled only after a node has started. */
     const failing = chance.pick([0, 0, 0.3])
-    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(sim, mesh, i, failing > 0))
+    const restarted = new Set<string>()
+    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(sim, mesh, i, restarted))
     const fail = (i: number, share: number): void => {
       mesh.disk(i).syncFailure = share
     }
@@ -31,7 +38,10 @@ export const durableSubscriptions: Scenario = {
       nodes,
       victims: all,
       together: [],
-      prepare: (i) => fail(i, 0),
+      prepare(i) {
+        restarted.add(String(mesh.nodes[i]!.peerId))
+        fail(i, 0)
+      },
       revive
     })
     await mesh.run(Promise.all(all.map(revive)))

@@ -4,7 +4,7 @@ import type { SecurityContext } from '../../../protocols/envelope/message/messag
 import type { MeshError } from '../../../protocols/errors.ts'
 import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
 import type { Node } from '../../../src/node/node.ts'
-import type { Subscription } from '../../../src/pubsub/common/types.ts'
+import type { SubscribeOptions, Subscription } from '../../../src/pubsub/common/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { Publication, Publisher } from './publisher.ts'
@@ -46,8 +46,6 @@ export class Listener {
   readonly #constraints: SubscriptionPlan
   readonly #subscription: Subscription
   readonly #heard: Received[] = []
-  /** PeerIds of the publishers for which a gap was reported. */
-  readonly #gaps = new Set<string>()
   readonly #since: number
   #readyAt = Number.POSITIVE_INFINITY
 
@@ -81,15 +79,21 @@ export class Listener {
     const agent = await node.agent('listener')
     const filtered = chance.happens(0.3)
     const slow = chance.happens(0.3)
-    const reliable = chance.happens(0.3)
+    const reliable = chance.happens(0.5)
     const overflow = reliable ? 'reject' : chance.pick(['drop-oldest', 'drop-newest', 'reject'] as const)
     const delivery = reliable ? 'at-least-once' : 'at-most-once'
     const small = { overflow, maxQueue: { messages: 8, bytes: 2 ** 20 }, highWatermark: 4, lowWatermark: 1 }
-    const options = { delivery, ...(filtered && { filter: isEven }), ...(slow && small) } as const
+    // At least once is the default, unless `overflow` is set.
+    const isDefault = reliable && !slow && chance.happens(0.5)
+    const options: SubscribeOptions = {
+      ...(!isDefault && { delivery }),
+      ...(filtered && { filter: isEven }),
+      ...(slow && small)
+    }
     const subscription = agent.subscribe(pattern, options)
     const what = `node-${i} ${pattern}, ${delivery}${filtered ? ', filtered' : ''}${slow ? `, slow, ${overflow}` : ''}`
     const listener = new Listener(sim, mesh, node, what, { pattern, filtered, reliable }, subscription, lives)
-    void listener.#read(slow ? () => mesh.sleep(chance.between(0, 50)) : undefined)
+    void listener.#read(mesh, slow ? () => mesh.sleep(chance.between(0, 50)) : undefined)
     return listener
   }
 
@@ -106,7 +110,7 @@ export class Listener {
     return this.#subscription.stats().queued === 0
   }
 
-  async #read(rest: (() => Promise<void>) | undefined): Promise<void> {
+  async #read(mesh: Mesh, rest: (() => Promise<void>) | undefined): Promise<void> {
     while (this.lives()) {
       try {
         for await (const { data, security } of this.#subscription) {
@@ -115,12 +119,12 @@ export class Listener {
         }
         return
       } catch (error) {
-        const { code, details } = error as MeshError
+        const { code } = error as MeshError
         this.#sim.must(code === 'ERR_GAP', 'a subscription fails only with a gap error', {
           listener: this.what,
           error
         })
-        this.#gaps.add(details!.publisher as string)
+        this.#sim.note(mesh, `${this.what}: ${error}`)
       }
     }
   }
@@ -153,14 +157,18 @@ export class Listener {
     }
   }
 
-  /** Checks that everything a live publisher sent after `ready` arrived, or that a gap was reported. */
-  checkReliable({ name, node, publications }: Publisher): void {
-    if (!this.#constraints.reliable || this.#gaps.has(node.peerId.toString())) return
+  /** Checks that everything a live publisher sent after `ready` arrived. No fault outlasts a cursor, so no gap excuses a loss. */
+  checkReliable({ name, publications }: Publisher): void {
+    if (!this.#constraints.reliable) return
     const heard = new Set(this.#heard.filter(({ publisher }) => publisher === name).map(({ number }) => number))
     for (const { at, watched, number, topic } of publications) {
       if (at <= this.#readyAt || !watched.resolved || !this.#wants({ topic, number })) continue
       const details = { listener: this.what, publisher: name, number, topic }
-      this.#sim.must(heard.has(number), 'an at-least-once subscription receives everything or reports a gap', details)
+      this.#sim.must(
+        heard.has(number),
+        'an at-least-once subscription receives everything from a live publisher',
+        details
+      )
     }
   }
 

@@ -10,7 +10,9 @@ export const publishSubscribe: Scenario = {
     const { chance } = sim
     const nodes = 2 + chance.below(5)
     // A fanout of 0 uses gossip whenever possible.
-    const limits = { directFanout: chance.pick([0, 1, 32]) }
+    const directFanout = chance.pick([0, 1, 32])
+    // Without resumption, a closed connection loses its frames, which the cursors must make up for.
+    const limits = { directFanout, ...(sim.seed % 2 === 0 && { resumeTimeout: 0 }) }
     const mesh = await sim.mesh({
       nodes: Array.from({ length: nodes }, () => ({ limits })),
       ...sim.network(HEALTHY_LOSS)
@@ -19,7 +21,7 @@ export const publishSubscribe: Scenario = {
     for (let i = 0; i < 3; i++) await mesh.run(room.hire(chance.below(nodes)))
     for (let i = 0; i < 5; i++) await mesh.run(room.listen(chance.below(nodes)))
 
-    if (chance.happens(0.5)) await room.survive(chance.between(3_000, 15_000))
+    if (chance.happens(0.75)) await room.survive(chance.between(3_000, 15_000))
     const since = mesh.now
     const lost = countLost(mesh)
     for (let i = 0; i < 30; i++) {

@@ -15,12 +15,12 @@ interface Hop {
   readonly depth: number
 }
 
-/** Sixteen of these fill a stream's window. */
+/** Sixteen of these fill a link's window. */
 const PADDING = new Uint8Array(65_536)
 const BURST = 30
 const DEPTH = 2
 const CUTS = 3
-/** Enough to reconnect, and well below the minute after which publishers stop waiting for a subscription. */
+/** Enough to reconnect, and well below the minute after which a waiting `publish()` fails. */
 const MAX_STALL_MS = 20_000
 
 export const topicCycles: Scenario = {

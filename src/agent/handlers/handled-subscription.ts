@@ -1,8 +1,9 @@
 /** The handler form of `subscribe()`. */
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
-import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { withDeadline } from '../../base/deadline.ts'
+import { plural } from '../../base/plural.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { TopicContract } from '../../contracts/types.ts'
 import { isRejection } from '../../contracts/validate.ts'
@@ -144,8 +145,10 @@ export class HandledSubscription implements HandlerSubscription {
         await this.#run(value, loop.attempts)
       } catch (error) {
         const { code, message, details = {} } = error as MeshError
-        if (code === 'ERR_GAP') emit({ kind: 'subscription-gap', owner, pattern: this.pattern, message, details })
-        else if (!this.#isOpen) return error as MeshError
+        if (code === 'ERR_GAP') {
+          emit({ kind: 'subscription-gap', owner, pattern: this.pattern, message, details })
+          await this.#inner.keepGap(error as MeshError)
+        } else if (!this.#isOpen) return error as MeshError
         else {
           this.#report(error, false)
           await new Promise<void>((resolve) => clock.after(ERROR_PAUSE_MS, resolve))
@@ -203,13 +206,27 @@ export class HandledSubscription implements HandlerSubscription {
     return this.close()
   }
 
-  /** Lets the running handlers finish first. A handler that calls this would wait for itself, so it does not wait. */
+  /**
+   * Lets the handler finish what no other process would get. A handler that calls this would wait for itself, so it does
+   * not wait, and gets no further message.
+   */
   async #end(action: 'close' | 'unsubscribe'): Promise<void> {
+    const isOwn = this.#running.has((currentRun() as ReceiveContext | undefined)?.inbound as Inbound)
+    const inner = this.#inner
     this.#isLeaving = true
-    this.#inner.finish().catch(ignore)
+    void (isOwn ? inner.finish() : inner.finishBacklog()).catch(ignore)
     const drained = withDeadline(this.#consumed, this.#c.clock, { timeout: DRAIN_TIMEOUT_MS }).catch(ignore)
-    const ended = drained.then(() => this.#inner[action]())
-    if (!this.#running.has((currentRun() as ReceiveContext | undefined)?.inbound as Inbound)) return ended
+    const ended = drained.then(async () => {
+      const { unhandled } = this.#inner
+      await this.#inner[action]()
+      if (unhandled > 0 && !isOwn) throw unfinishedError(this.pattern, unhandled)
+    })
+    if (!isOwn) return ended
     ended.catch((error) => this.#report(error, true))
   }
+}
+
+function unfinishedError(pattern: string, publications: number): MeshError {
+  const problem = `The subscription to "${pattern}" closed after ${DRAIN_TIMEOUT_MS} ms with ${plural(publications, 'publication')} unfinished.`
+  return new MeshError('ERR_ABANDONED', `${problem} Use "durable" to keep them.`, { details: { publications } })
 }

@@ -11,8 +11,11 @@ import {
   DeliveryPath,
   DestinationKind,
   deliveryPathOf,
+  hasKnownRecipients,
+  isRecipientList,
   LOG_SIZE,
-  MAX_ENTRIES
+  MAX_ENTRIES,
+  tagsIn
 } from '../../../protocols/causality/constants.ts'
 import type { ChangeLog, Dependency, Keeper } from '../../../protocols/causality/messages.ts'
 import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
@@ -60,6 +63,9 @@ class ChangeRing implements ChangeLog {
  * has received. Sending to a destination replaces its inherited entries with the own entry, because the new message
  * waits there for the inherited ones (Schiper, Eggli and Sandoz, 1989).
  *
+ * Only a producer's latest publication is named by its topic, unless it is a broadcast. The producer names its earlier
+ * ones by their recipients (`CausalSender`), so the size of the history depends on hosts and not on topics.
+ *
  * A broadcast is retired without proof of delivery, and a slow link may still carry it. Its entry therefore *lingers*:
  * it stays in the history, but needs no confirmation and gives way to other entries.
  *
@@ -101,7 +107,7 @@ export class CausalHistory {
     deferred?.settle()
   }
 
-  /** Copies the entries for topics. A retry needs the numbers of its first attempt, and entries change in place. */
+  /** Copies the entries for publications. A retry needs the numbers of its first attempt, and entries change in place. */
   topics(): readonly Dependency[] {
     return this.#topicCount === 0 ? NO_DEPENDENCIES : this.entries.filter(isTopic).map(copyOf)
   }
@@ -116,7 +122,32 @@ export class CausalHistory {
       if (isTopic(entry)) this.#topicCount++
       entry.historyIndex = this.entries.push(entry) - 1
       entry.addedAt = now
+      if (hasKnownRecipients(entry.kind)) this.#dropEarlierTopic(entry)
+      else if (isRecipientList(entry.kind)) this.#dropImpliedLists(entry)
       if (this.lingering.size > 0 && this.#isCrowded) this.#dropOldestLingering()
+    }
+  }
+
+  /** Keeps the later of a producer's two topics. Its stamp has listed the recipients of the earlier one. */
+  #dropEarlierTopic(added: Entry): void {
+    const other = this.entries.find(
+      (entry) => entry !== added && hasKnownRecipients(entry.kind) && isSameProducer(entry, added)
+    )
+    if (other === undefined) return
+    const earlier = other.number < added.number ? other : added
+    this.drop(earlier, earlier === earlier.target.own)
+  }
+
+  /** Drops each of a producer's lists whose hosts all wait for a later number on the same path. */
+  #dropImpliedLists(added: Entry): void {
+    const isOwn = added === added.target.own
+    const lists = this.entries.filter((entry) => entry.kind === added.kind && isSameProducer(entry, added))
+    const waiting = new Set<Destination | string>()
+    for (const list of lists.sort((a, b) => b.number - a.number)) {
+      const before = waiting.size
+      // Hosts may share a tag, and the producer needs a confirmation from each of them.
+      for (const host of isOwn ? [...list.linked, ...list.reliable] : tagsIn(list.destination)) waiting.add(host)
+      if (waiting.size === before) this.drop(list, isOwn)
     }
   }
 
@@ -232,6 +263,10 @@ export class CausalHistory {
 
 function keyOf(kind: DestinationKind, destination: string, producer: string, epoch: number): string {
   return `${kind}${destination}\n${producer}\n${epoch}`
+}
+
+function isSameProducer(a: Dependency, b: Dependency): boolean {
+  return a.epoch === b.epoch && a.producer === b.producer
 }
 
 const NO_DEPENDENCIES: readonly Dependency[] = []

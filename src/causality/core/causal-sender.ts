@@ -4,8 +4,11 @@ import {
   DeliveryPath,
   DestinationKind,
   deliveryPathOf,
+  hasKnownRecipients,
   isDualPath,
-  MAX_ENTRIES
+  MAX_ENTRIES,
+  MAX_RECIPIENTS,
+  tagOf
 } from '../../../protocols/causality/constants.ts'
 import type {
   ChangeLog,
@@ -16,7 +19,7 @@ import type {
 } from '../../../protocols/causality/messages.ts'
 import { BroadcastLog } from './broadcast-log.ts'
 import { CausalHistory } from './causal-history.ts'
-import { addCovered, type Covered, Destination, Mark } from './destination.ts'
+import { addCovered, type Covered, Destination, type Entry, Mark } from './destination.ts'
 import { fillFor, type Runs } from './fills.ts'
 
 /** The state of our reliable stream to one peer's at-least-once subscriptions. */
@@ -55,20 +58,28 @@ export class CausalSender {
   #publishing = 0
   /** The dependencies that those publications have replaced. A host that we omit may still get them from their producer. */
   readonly #covered: Covered[] = []
+  /** The entry of our latest publication with known recipients. No earlier one is in the history under its topic. */
+  #latest: Entry | undefined
+  /** The sequence number with which `#latest` entered the history. */
+  #latestSince = 0
   readonly #broadcastLog = new BroadcastLog()
   readonly #awaits: (publication: Dependency) => boolean
   readonly #broadcastingSince: () => number
+  readonly #inherit: (dependency: Dependency, now: number) => void
 
   /**
    * `awaits` reports whether the other copy of a dual-path publication is still expected here. `broadcastingSince` is the
-   * time of the oldest broadcast that is known to be travelling, which keeps it and later ones from expiring.
+   * time of the oldest broadcast that is known to be travelling, which keeps it and later ones from expiring. `inherit`
+   * adds another host's dependency to the history.
    */
   constructor(
     self: string,
     epoch: number,
     awaits: (publication: Dependency) => boolean = () => false,
-    broadcastingSince: () => number = () => Number.POSITIVE_INFINITY
+    broadcastingSince: () => number = () => Number.POSITIVE_INFINITY,
+    inherit: (dependency: Dependency, now: number) => void = () => {}
   ) {
+    this.#inherit = inherit
     this.#broadcastingSince = broadcastingSince
     this.self = self
     this.epoch = epoch
@@ -88,7 +99,11 @@ export class CausalSender {
 
   /** True if the history is too large for one stamp. Sending must wait for confirmations. */
   get full(): boolean {
-    return this.history.entries.length > MAX_ENTRIES
+    const latest = this.#latest
+    // The next stamp may replace that entry with several recipient lists.
+    const lists =
+      latest !== undefined && latest.historyIndex >= 0 ? listsFor(latest.linked) + listsFor(latest.reliable) : 0
+    return this.history.entries.length + Math.max(0, lists - 1) > MAX_ENTRIES
   }
 
   destination(kind: DestinationKind, name: string): Destination {
@@ -178,6 +193,7 @@ export class CausalSender {
    * topic's previous publication already waits.
    */
   stampMany(topic?: Destination): OutgoingStamp {
+    if (topic === undefined || (hasKnownRecipients(topic.kind) && topic.own !== this.#latest)) this.#readdress()
     const stamp = this.#stamp
     stamp.number = this.#last + 1
     this.#publishing = stamp.number
@@ -200,8 +216,14 @@ export class CausalSender {
    */
   published(topic: Destination, linked: readonly Destination[], reliable: readonly Destination[], now: number): void {
     const number = ++this.#last
-    if (topic.inherited > 0) this.#replace(topic, number, undefined, new Set([...linked, ...reliable]))
     const { own } = topic
+    if (hasKnownRecipients(topic.kind)) {
+      // A host that no longer gets the topic may still have an earlier publication in flight.
+      if (own !== this.#latest || !isSame(own.linked, linked) || !isSame(own.reliable, reliable)) this.#readdress()
+      if (own.historyIndex < 0) this.#latestSince = number
+      this.#latest = own
+    }
+    if (topic.inherited > 0) this.#replace(topic, number, undefined, new Set([...linked, ...reliable]))
     own.linked = linked
     own.reliable = reliable
     const way = deliveryPathOf(topic.kind)
@@ -210,6 +232,34 @@ export class CausalSender {
       this.#lastPublished = number
     } else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
     this.history.set(own, number, now)
+  }
+
+  /**
+   * Replaces the topic entry of our latest publication with lists of its recipients. Publications to the same hosts then
+   * share one entry, whatever their topics.
+   */
+  #readdress(): void {
+    const latest = this.#latest
+    if (latest === undefined || latest.historyIndex < 0) return
+    this.history.drop(latest, true)
+    this.#list(DestinationKind.linkRecipients, 'linked', latest)
+    this.#list(DestinationKind.reliableRecipients, 'reliable', latest)
+    // A subscriber that we omitted is in no list, so it gets no fill with the dependencies that the entry had replaced.
+    for (let i = this.#covered.length - 1; i >= 0 && this.history.entries.length < MAX_ENTRIES; i--) {
+      const { carrier, dependency } = this.#covered[i]!
+      if (carrier < this.#latestSince) break
+      this.#inherit({ ...dependency }, latest.updatedAt)
+    }
+  }
+
+  #list(kind: DestinationKind, path: 'linked' | 'reliable', publication: Entry): void {
+    for (let i = 0; i < publication[path].length; i += MAX_RECIPIENTS) {
+      const hosts = publication[path].slice(i, i + MAX_RECIPIENTS)
+      const { own } = this.destination(kind, hosts.map(({ name }) => tagOf(name)).join(''))
+      // Other hosts may have the same tags, and have yet to confirm.
+      own[path] = own.historyIndex < 0 || isSame(own[path], hosts) ? hosts : [...new Set([...own[path], ...hosts])]
+      this.history.set(own, publication.number, publication.updatedAt)
+    }
   }
 
   /**
@@ -320,6 +370,14 @@ export class CausalSender {
       if (own.historyIndex < 0 && inherited === 0) this.#topics.delete(key)
     }
   }
+}
+
+function listsFor(hosts: readonly Destination[]): number {
+  return Math.ceil(hosts.length / MAX_RECIPIENTS)
+}
+
+function isSame(a: readonly Destination[], b: readonly Destination[]): boolean {
+  return a.length === b.length && a.every((host, i) => host === b[i])
 }
 
 const MANY_TOPICS = 1_024

@@ -1,4 +1,4 @@
-/** Sender-side causal state for each destination, which is a host or a topic. */
+/** Sender-side causal state for each destination, which is a host, a topic or a recipient list. */
 
 import type { DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
@@ -24,7 +24,7 @@ export class Entry implements HeldDependency {
   asked = 0
   answered = 0
   askedAt = Number.NEGATIVE_INFINITY
-  /** For our own topic entries: the recipients of the last publication over links and over reliable streams. */
+  /** For our own publications: the recipients of the last one over links and over reliable streams. */
   linked: readonly Destination[] = []
   reliable: readonly Destination[] = []
 

@@ -113,7 +113,8 @@ export class CausalOrder<T> {
       host.self,
       host.epoch,
       (publication) => this.arrivals.awaits(publication),
-      host.broadcastingSince
+      host.broadcastingSince,
+      (dependency, now) => this.#inherit(dependency, now)
     )
     this.#confirmations = new ConfirmationTracker(
       this.sending,

@@ -3,12 +3,20 @@
  * causal history.
  */
 
-import { DeliveryPath, DestinationKind, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
+import {
+  DeliveryPath,
+  DestinationKind,
+  deliveryPathOf,
+  isDualPath,
+  isRecipientList,
+  tagOf,
+  tagsIn
+} from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeardDependency, IncomingStamp, Keeper } from '../../../protocols/causality/messages.ts'
 import type { CausalSource, Need } from './causal-source.ts'
 
 /** How a dependency relates to this host. Computed once per stream slot. */
-const Role = { unknown: 0, host: 1, topic: 2, others: 3, ours: 4, dualPath: 5 } as const
+const Role = { unknown: 0, host: 1, topic: 2, others: 3, ours: 4, dualPath: 5, listed: 6 } as const
 
 /** Adds a publication to its own stamp, because later messages must follow it at its other subscribers too. */
 export function publicationStamp(
@@ -122,7 +130,8 @@ export class TransitiveDependencies implements Keeper {
   #needed(dependency: CachedDependency): CausalSource | undefined {
     if (dependency.role === Role.unknown) dependency.role = this.#roleOf(dependency)
     if (dependency.role === Role.others || dependency.role === Role.ours) return undefined
-    if (dependency.role !== Role.host && !this.#host.wants(dependency.kind, dependency.destination)) return undefined
+    const isByTopic = dependency.role === Role.topic || dependency.role === Role.dualPath
+    if (isByTopic && !this.#host.wants(dependency.kind, dependency.destination)) return undefined
     let source = dependency.source as CausalSource | undefined
     if (source === undefined || source.ended) {
       if (!this.#host.alive(dependency.producer)) return undefined
@@ -134,6 +143,7 @@ export class TransitiveDependencies implements Keeper {
 
   #roleOf({ kind, destination, producer }: Dependency): number {
     if (producer === this.#host.self) return Role.ours
+    if (isRecipientList(kind)) return tagsIn(destination).includes(tagOf(this.#host.self)) ? Role.listed : Role.others
     if (kind !== DestinationKind.host) return isDualPath(kind) ? Role.dualPath : Role.topic
     return destination === this.#host.self ? Role.host : Role.others
   }

@@ -125,7 +125,7 @@ async function* tail(agent: Agent, pattern: string, signal: AbortSignal): AsyncG
     if (now !== second) [second, shown] = [now, 0]
     return ++shown <= MAX_TAIL_RATE
   }
-  await using subscription = agent.subscribe(pattern, { filter })
+  await using subscription = agent.subscribe(pattern, { filter, delivery: 'at-most-once' })
   signal.addEventListener('abort', () => void subscription.close(), { once: true })
   await subscription.ready
   yield { kind: 'ready' }

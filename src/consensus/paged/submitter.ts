@@ -74,6 +74,15 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
     }
   }
 
+  /** Puts items that a subclass has set aside before the queued ones, and sends them. */
+  protected resume(items: Iterable<Item>): void {
+    for (const item of [...items, ...this.takeWhile(() => true)]) {
+      item.isQueued = true
+      this.#queue.push(item)
+    }
+    this.#schedule()
+  }
+
   protected takeWhile(fits: (item: Item, taken: readonly Item[]) => boolean): Item[] {
     const taken: Item[] = []
     for (let item = this.#queue.peek(); item !== undefined && fits(item, taken); item = this.#queue.peek()) {

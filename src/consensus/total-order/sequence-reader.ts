@@ -18,10 +18,7 @@ export interface Sequenced {
   readonly publication: OrderedPublication
 }
 
-/** The member of a queue group that takes a publication and acknowledges `token`, or null if none takes it from the log. */
-export type Assignee = readonly [queue: string, member: number | null, token: number]
-
-/** Stored in the log as `[topic, bytes, publisher, token, ...assignees]`. */
+/** Stored in the log as `[topic, bytes, publisher, token]`. Releases up to 0.5.0 added further items. */
 export interface OrderedPublication {
   readonly topic: string
   /** The encoded message, as a view into the read buffer. */
@@ -30,7 +27,6 @@ export interface OrderedPublication {
   readonly publisher: string
   /** 0 if no acknowledgement is requested. */
   readonly token: number
-  readonly assignees: readonly Assignee[]
 }
 
 /** Identifies a publication in a group's log, so that a reader notices when the log was replaced by an older copy. */
@@ -82,6 +78,7 @@ export class SequenceReader {
   readonly #ready = Promise.withResolvers<void>()
   readonly #forbidden = Promise.withResolvers<void>()
   #whenWritable: PromiseWithResolvers<void> | undefined
+  #startsAtFirst = false
   #pause: { timer: Timer; over: () => void } | undefined
 
   constructor(components: ReaderComponents) {
@@ -96,6 +93,11 @@ export class SequenceReader {
     if (this.#whenWritable === undefined || !this.#components.open()) return
     this.#whenWritable.resolve()
     this.#whenWritable = undefined
+  }
+
+  /** If the start index is still unknown, reads the whole log. The group may answer only after it has ordered more. */
+  startAtFirst(): void {
+    this.#startsAtFirst = true
   }
 
   stop(): void {
@@ -158,6 +160,7 @@ export class SequenceReader {
           ? await client.index({ signal, timeout: LEADER_TIMEOUT_MS }).catch(() => undefined)
           : undefined
       const last = asked ?? (await this.#lastSeen(signal))
+      if (last !== undefined && this.#startsAtFirst) return new SequenceCursor(1, false)
       if (last !== undefined) return new SequenceCursor(last + 1, true)
       await this.#backOff()
     }
@@ -229,20 +232,15 @@ function contradicts([snapshot, ...entries]: FollowValue, { sequence, index, che
   })
 }
 
-export function dataOf({ topic, bytes, publisher, token, assignees }: OrderedPublication): unknown {
-  return [topic, bytes, publisher, token, ...assignees]
+export function dataOf({ topic, bytes, publisher, token }: OrderedPublication): unknown {
+  return [topic, bytes, publisher, token]
 }
 
 /** Returns undefined for malformed data. */
 export function publicationOf(data: unknown): OrderedPublication | undefined {
   if (!Array.isArray(data)) return undefined
-  const [topic, bytes, publisher, token, ...rest] = data as unknown[]
+  const [topic, bytes, publisher, token] = data as unknown[]
   const valid = typeof topic === 'string' && bytes instanceof Uint8Array && typeof publisher === 'string'
   if (!valid || !Number.isSafeInteger(token)) return undefined
-  return { topic, bytes, publisher, token: token as number, assignees: rest.filter(isAssignee) }
-}
-
-function isAssignee(value: unknown): value is Assignee {
-  const [queue, member, token] = Array.isArray(value) ? value : []
-  return typeof queue === 'string' && [member ?? 0, token].every((id) => Number.isSafeInteger(id) && id >= 0)
+  return { topic, bytes, publisher, token: token as number }
 }

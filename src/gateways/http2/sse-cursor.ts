@@ -68,15 +68,18 @@ export class SseCursor {
     this.#reportDeparted([...new Set([...absent, ...this.#takeDepartures(departures, now)])])
   }
 
-  /** Reports logs that were replaced or rolled back. */
-  checkResets(logs: readonly LogState[]): void {
+  /** Reports logs that were replaced or rolled back. Returns their publishers. */
+  checkResets(logs: readonly LogState[]): string[] {
+    const reported: string[] = []
     for (const log of logs) {
       const { publisher, resets } = log
       if (publisher === REPLICATED_LOG || resets <= (this.#resets.get(publisher) ?? 0)) continue
       this.#resets.set(publisher, resets)
       this.advance(log)
       this.#onGap(`Publisher ${publisher} has a new log or was restored. Events may be missing or repeated.`)
+      reported.push(publisher)
     }
+    return reported
   }
 
   /** Catches up with entries that did not match, and with nodes that left while the client was connected. */

@@ -12,6 +12,7 @@ import {
 import { parseProgress } from '../../../protocols/http2/offsets.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Timer } from '../../base/ports.ts'
+import { YIELDS } from '../../pubsub/common/options.ts'
 import type { Subscription } from '../../pubsub/common/types.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpExchange } from './listener/exchange.ts'
@@ -48,12 +49,14 @@ export class SseSubscription {
     const proxyAgent = this.#components.proxyAgent(caller, { hops: 1 })
     try {
       const from = this.#resumed ? { after: this.#cursor.offsets, time: this.#cursor.since } : 'now'
-      const subscription = proxyAgent.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
+      // A slow client outside the mesh must not make publishers wait.
+      const options = { from, maxQueue: MAX_QUEUE, [YIELDS]: true } as const
+      const subscription = proxyAgent.subscribe(this.#pattern, options)
       this.#exchange.onGone = () => void subscription.close()
       await subscription.ready
       this.#exchange.open(200, EVENT_STREAM_HEADERS)
       if (this.#resumed) this.#cursor.resume(departures, clock.now())
-      this.#beat(subscription)
+      this.#beat(subscription, !this.#resumed)
       while (!this.#exchange.over) await this.#copy(subscription)
     } catch (error) {
       if (!this.#exchange.over) throw error
@@ -75,8 +78,12 @@ export class SseSubscription {
       }
       exchange.end()
     } catch (error) {
-      if ((error as MeshError).code !== 'ERR_GAP') throw error
-      this.#reportGap(error)
+      const { code, details } = error as MeshError
+      if (code !== 'ERR_GAP') throw error
+      // The cursor reports a reset itself, with an id in the new log.
+      const resets =
+        details?.['reason'] === 'log-replaced' ? this.#cursor.checkResets(subscription.offsets?.() ?? []) : []
+      if (!resets.includes(details?.['publisher'] as string)) this.#reportGap(error)
     }
   }
 
@@ -92,14 +99,15 @@ export class SseSubscription {
   }
 
   /**
-   * Also sends an id, so that a client that has had no event can resume without depending on the publishers' clocks.
+   * Also sends an id, so that a client that has had no event can resume. A new client `lacksId` even if no publisher has
+   * an offset yet. Its id then holds only the start time.
    */
-  #beat(subscription: Subscription): void {
+  #beat(subscription: Subscription, lacksId = false): void {
     this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat(subscription))
     if (this.#exchange.whenWritable() !== undefined) return
     const before = this.#cursor.id
     this.#cursor.sync(subscription.offsets?.() ?? [], this.#components.departures, this.#components.clock.now())
     const { id } = this.#cursor
-    this.#exchange.write(id === before ? HEARTBEAT : HEARTBEAT + checkpoint(id))
+    this.#exchange.write(id === before && !lacksId ? HEARTBEAT : HEARTBEAT + checkpoint(id))
   }
 }

@@ -4,6 +4,7 @@ import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { PublishPath } from '../../base/core/topic.ts'
+import { plural } from '../../base/plural.ts'
 import { groupEntry } from '../../consensus/total-order/sequences.ts'
 import { PUBLISHED_TYPE } from '../../pubsub/common/publishing.ts'
 import type { Reader, RouteExplanation } from '../../pubsub/core/explain.ts'
@@ -87,13 +88,15 @@ function inTopicsGroup({ hasControlPlane }: ExplainComponents, { path, readers }
   }
 }
 
+/** The weakest guarantee that a known subscription has. */
 function guaranteeOf(readers: readonly Reader[]): Choice<string> {
-  const reliable = readers.filter(({ delivery }) => delivery === 'at-least-once')
-  const others =
-    reliable.length === 0
-      ? 'no subscriber requests more'
-      : `at-least-once on ${reliable.length} node(s) that request it`
-  return { chosen: 'at-most-once', reason: `the default for subscriptions; ${others}` }
+  const nodesWith = (guarantee: Reader['delivery']): number =>
+    new Set(readers.filter(({ delivery }) => delivery === guarantee).map(({ peer }) => peer)).size
+  const [unreliable, reliable] = [nodesWith('at-most-once'), nodesWith('at-least-once')]
+  if (unreliable === 0)
+    return { chosen: 'at-least-once', reason: 'the default for subscriptions; no known subscriber requests less' }
+  const others = reliable === 0 ? '' : `; at-least-once on ${plural(reliable, 'node')}`
+  return { chosen: 'at-most-once', reason: `requested by subscribers on ${plural(unreliable, 'node')}${others}` }
 }
 
 /** The transport that a publication uses on `path`. */

@@ -14,13 +14,6 @@ import type { BroadcastChannels } from './broadcast-channels.ts'
 import { ChannelStream, type StreamEffect, type StreamInput } from './core/channel-stream.ts'
 import { ReplayGuard } from './replay-guard.ts'
 
-/** Serves at-least-once subscriptions from the broadcasts of a publisher that has no stream to this node. */
-export interface Fallback {
-  /** `time` is the packet's. Returns the number of subscriptions reached. */
-  offer(publisher: string, topic: string, bytes: Uint8Array, time: number): number
-  lost(publisher: string, channel: number): void
-}
-
 interface Slot {
   readonly publisher: string
   readonly epoch: number
@@ -46,17 +39,15 @@ export class BroadcastReceiver {
   readonly replayGuard: ReplayGuard
   readonly #c: WayContext
   readonly #channels: BroadcastChannels
-  readonly #fallback: () => Fallback
   readonly #publishers = new Map<string, Publisher>()
   /** When each publisher's streams were evicted, in monotonic ms. Earlier packets may have been delivered. */
   readonly #evictedAt = new BoundedMap<string, number>(MAX_EVICTED)
   /** The size of the packets whose signatures are being verified. */
   #unverified = 0
 
-  constructor(context: WayContext, channels: BroadcastChannels, fallback: () => Fallback) {
+  constructor(context: WayContext, channels: BroadcastChannels) {
     this.#c = context
     this.#channels = channels
-    this.#fallback = fallback
     this.replayGuard = new ReplayGuard(context.clock, context.limits.recency)
   }
 
@@ -236,7 +227,6 @@ export class BroadcastReceiver {
       else if (effect.kind === 'repair') this.#repair(slot, effect.from, effect.to)
       else if (effect.kind === 'lost') {
         stats.lost += effect.packets
-        this.#fallback().lost(publisher, channel)
         emit({ kind: 'lost', publisher, channel, packets: effect.packets })
       } else {
         slot.timer?.cancel()
@@ -259,7 +249,8 @@ export class BroadcastReceiver {
     const { publisher, ask } = packet
     let reached = 0
     try {
-      reached = this.#deliver(packet) + this.#discover(packet)
+      reached = this.#deliver(packet)
+      this.#discover(packet)
     } catch {
       this.#c.incidents.refused(publisher, 'malformed')
     }
@@ -274,15 +265,9 @@ export class BroadcastReceiver {
   }
 
   /** In a mesh that is larger than the view, a broadcast may come from a publisher that has not heard of this node. */
-  #discover({ publisher, batch, time }: SignedPacket): number {
+  #discover({ publisher, batch }: SignedPacket): void {
     const { rendezvous } = this.#c
-    let reached = 0
-    if (!rendezvous.isListening) return reached
-    readBatch(batch, (topic, bytes) => {
-      rendezvous.broadcast(publisher, topic)
-      reached += this.#fallback().offer(publisher, topic, bytes, time)
-    })
-    return reached
+    if (rendezvous.isListening) readBatch(batch, (topic) => rendezvous.broadcast(publisher, topic))
   }
 
   #forget(name: string): void {

@@ -3,17 +3,16 @@ import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Way, WayContext } from '../way.ts'
 import { BroadcastChannels } from './broadcast-channels.ts'
 import { BroadcastPublisher } from './broadcast-publisher.ts'
-import { BroadcastReceiver, type Fallback } from './broadcast-receiver.ts'
+import { BroadcastReceiver } from './broadcast-receiver.ts'
 
 export type BroadcastWay = ReturnType<typeof createBroadcastWay>
 
-export function createBroadcastWay(context: WayContext, fallback: () => Fallback) {
+export function createBroadcastWay(context: WayContext) {
   const channels = new BroadcastChannels(context)
   const publisher = new BroadcastPublisher(context)
-  const receiver = new BroadcastReceiver(context, channels, fallback)
+  const receiver = new BroadcastReceiver(context, channels)
   context.broadcast.onMessage = (name, bytes) => receiver.relayed(name, bytes)
   const way: Way = {
-    senders: [publisher],
     frames: {
       [FRAME.packet]: ({ peer }, body) => receiver.linked(peer, body),
       [FRAME.skip]: ({ peer }, body) => receiver.skip(peer, decodeSkip(body))

@@ -16,18 +16,16 @@ export function missing(publisher: string, what: string, details: Record<string,
 
 const EXPLANATIONS = {
   'log-replaced': 'its log was replaced or restored before it had been read to the end',
-  'publisher-gone': 'it is gone, and no other node holds them',
-  unlogged: 'it could not write them to its log',
+  'publisher-gone': 'it is gone, and has not returned with its log',
+  evicted: 'its log gave them up before they were read',
   retention: 'its log no longer held them when the two nodes met',
-  'too-large': 'they exceed the limits of this node (limits.decodedBytes)',
+  'too-large': 'they exceed the limits of this node (limits.messageBytes or limits.decodedBytes)',
   malformed: 'they could not be decoded',
-  'broadcast-lost': 'it has no stream to this node, and broadcast packets were lost',
   'view-full': 'its membership view or that of this node has no room for the other (limits.members)',
   unreachable: 'it is outside the membership view and could not be dialled',
-  stopped: 'it stopped before it had sent them',
   'backlog-full': 'the backlog of the queue group was full',
   'no-members': 'the queue group had no member for too long',
-  closed: 'the node or member that held them stopped, and no other member could take them'
+  closed: 'the node or member that held them stopped before they were read'
 } as const
 
 /** The value of `details.reason` in an `ERR_GAP`. */

@@ -16,7 +16,7 @@ export interface PubSubLimits {
   messageBytes: number
   /** Maximum size of the publications waiting for slow receivers (`ERR_QUEUE_FULL`). Default 8 MiB. */
   waitingBytes: number
-  /** Maximum unacknowledged bytes, on the broadcast channels and on each at-least-once stream. Default 1 MiB. */
+  /** Maximum unacknowledged bytes, on the broadcast channels, and that causal order holds back at a subscriber. Default 1 MiB. */
   windowBytes: number
   /** Timeout for a broadcast window acknowledgement, in ms. Default 1,000. */
   acknowledgement: number
@@ -32,18 +32,16 @@ export interface PubSubLimits {
   settle: number
   /** Idle time before an empty packet is sent to reveal the loss of the last one, in ms. Default 250. */
   tail: number
-  /** Limits of the repair history, and of the batches retained for each unreachable at-least-once receiver. */
+  /** Limits of the history from which broadcasts are repaired. */
   history: { packets: number; bytes: number }
-  /** How long to wait for an unreachable or stalled at-least-once receiver, in ms. Default 60,000. */
+  /** How long a live publication may have been on its way, and a dead publisher is expected back, in ms. Default 60,000. */
   retention: number
   /** The size of the per-topic caches. */
   topics: number
-  /** Maximum open subscriptions on this node (`ERR_LIMIT`), plus a reserve for agents with few. Default 10,000. */
+  /** Maximum open subscriptions on this node (`ERR_LIMIT`), plus a reserve for agents with few. Default 30,000. */
   subscriptions: number
   /** The maximum number of publishers with tracked streams. */
   publishers: number
-  /** The maximum number of patterns accepted from one peer. */
-  patternsPerPeer: number
   /** Maximum age of a relayed packet and tolerated clock skew, in ms. Defaults 60,000 and `security.clockSkew`. */
   recency: { validity: number; skew: number }
   /** Limit on packets awaiting signature verification. Further packets are dropped and repaired later. */
@@ -55,25 +53,14 @@ export interface PubSubLimits {
 
 /** Limits of the publication log and its readers. */
 export interface LogLimits {
-  /** The in-memory tail, which is the whole log without a data folder. Default 16,384 messages and 8 MiB. */
+  /** The in-memory tail, and the history of a log without a data folder. Default 16,384 messages and 8 MiB. */
   recent: { messages: number; bytes: number }
-  /** Retention on disk, with `age` in ms. Default 10,000,000 messages, 64 MiB and 7 days. */
+  /** Retention on disk and the limit for the cursors' backlogs, with `age` in ms. Default 10,000,000 messages, 64 MiB and 7 days. */
   retention: { messages: number; bytes: number; age: number }
   /** Unwritten bytes at which publishers wait. Default 8 MiB. */
   unwritten: number
-  /** Unwritten bytes that trigger a write. Default 256 KiB. */
-  group: number
   /** Maximum delay before a write, in ms. Default 100. */
   writeDelay: number
-  /** Silence after which a reader repeats its request, in ms. Default 5,000. */
-  poll: number
-  /**
-   * The replica that a durable subscription keeps of each publisher for other subscribers. Default 1,024 messages and
-   * 1 MiB. The replica of a reliable stream counts batches as messages. All replicas share 32 MiB per node.
-   */
-  replica: { messages: number; bytes: number }
-  /** Maximum open readers per peer. Further requests are ignored. Default 10,000. */
-  readers: number
   /**
    * Time between cursor writes, in ms. Messages acknowledged since the last write are redelivered after a crash.
    * Default 100.
@@ -97,9 +84,8 @@ export const DEFAULT_LIMITS: PubSubLimits = {
   history: { packets: 16_384, bytes: 8 * 2 ** 20 },
   retention: 60_000,
   topics: 4_096,
-  subscriptions: 10_000,
+  subscriptions: 30_000,
   publishers: MAX_TRACKED_PEERS,
-  patternsPerPeer: 10_000,
   recency: { validity: 60_000, skew: 60_000 },
   unverifiedBytes: 8 * 2 ** 20,
   stream: DEFAULT_STREAM_LIMITS,
@@ -108,11 +94,7 @@ export const DEFAULT_LIMITS: PubSubLimits = {
     recent: { messages: 16_384, bytes: 8 * 2 ** 20 },
     retention: { messages: 10_000_000, bytes: 64 * 2 ** 20, age: 7 * 24 * 3_600_000 },
     unwritten: 8 * 2 ** 20,
-    group: 262_144,
     writeDelay: 100,
-    poll: 5_000,
-    replica: { messages: 1_024, bytes: 2 ** 20 },
-    readers: 10_000,
     cursor: 100
   }
 }

@@ -51,12 +51,20 @@ export function checkSubscribe(options: SubscribeOptions): QueueLimits {
   return queueLimitsOf(options, DEFAULT_QUEUE_LIMITS)
 }
 
-/** `durable` and `from` imply at-least-once delivery. */
-export function deliveryOf({ delivery, durable, from }: SubscribeOptions): 'at-most-once' | 'at-least-once' {
-  return delivery ?? (durable || from !== undefined ? 'at-least-once' : 'at-most-once')
+/** The key of an internal subscribe option. With it, the subscription gets a gap rather than make a publisher wait. */
+export const YIELDS: unique symbol = Symbol('yields')
+
+/** Only `overflow`, which may drop messages, makes at-most-once delivery the default. */
+export function deliveryOf(options: SubscribeOptions): 'at-most-once' | 'at-least-once' {
+  return options.delivery ?? (options.overflow === undefined || readsLogs(options) ? 'at-least-once' : 'at-most-once')
 }
 
-/** Whether the subscription fetches from publishers' logs instead of receiving pushed messages. */
+/** Whether a loop that ends leaves its current message for the next loop. Otherwise the message counts as read. */
+export function redeliversOnExit(options: SubscribeOptions): boolean {
+  return options.delivery === 'at-least-once' || readsLogs(options)
+}
+
+/** Whether the subscription chooses its start in the publishers' logs, and has positions. */
 export function readsLogs({ durable, from }: SubscribeOptions): boolean {
   return Boolean(durable) || from !== undefined
 }

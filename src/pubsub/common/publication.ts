@@ -4,35 +4,31 @@ import { copyFrom } from '../../../protocols/envelope/bytes/copy.ts'
 import { type Head, join, joinedLength, type SplitMessage } from '../../../protocols/envelope/header/head.ts'
 import type { PublishResult } from '../../messaging/types.ts'
 
-/** The ways that take publications. `reliable-local` serves at-least-once subscriptions on the publishing node. */
-export type WayName = 'log' | 'direct' | 'broadcast' | 'reliable' | 'local' | 'reliable-local' | 'queue'
+/** The senders that take publications. `push` and `local-cursors` need the sequence number that `log` assigns. */
+export type WayName = 'log' | 'direct' | 'broadcast' | 'push' | 'local-cursors' | 'queue' | 'local'
 
-/** Acknowledgement tokens for at-most-once and at-least-once receivers. */
+/** The acknowledgement token for at-most-once receivers. */
 export interface Tokens {
   once: number
-  reliable: number
-  /** Sets the tokens when the publication is dispatched, because its receivers may change while it waits. */
+  /** Sets the token when the publication is dispatched, because its receivers may change while it waits. */
   assign?(): void
 }
 
 /** An encoded publication. One object carries it through all ways and collects the result, so submit it only once. */
 export class Publication {
   readonly topic: string
-  /** The URI of the publishing agent. */
-  source = ''
-  /** Set if it has a pass for the full consumers on its route. */
-  forced = false
+  /** Set once it has to wait or awaits acknowledgements, if a subscription's handler has made it. */
+  isFromHandler = false
+  /** Set for a totally ordered publication, which the subscriptions outside queue groups read from its consensus group. */
+  isForQueues = false
   readonly head: Head | undefined
   /** What follows `head`. It may be borrowed, so a way that reads it must copy it before `add` returns. */
   rest: Uint8Array
   /** Whether it is causally ordered. */
   readonly ordered: boolean
-  /**
-   * Restricts it to these ways. Use a constant, because restricted routes are cached by identity. `reliable` requires
-   * `log`.
-   */
+  /** Restricts it to these ways. Use a constant, because restricted routes are cached by identity. */
   ways: readonly WayName[] | undefined
-  /** The names of queue groups that must not get it. */
+  /** The queue groups that read a replicated publication from the voters. */
   skippedQueues: readonly string[] | undefined
   /** Set if the node had not joined the mesh. It waits for any join, during the wait for the first, or no longer. */
   awaitsJoin: 'always' | 'first' | 'over' | undefined

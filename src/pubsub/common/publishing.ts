@@ -27,6 +27,9 @@ import type { MessageCodec } from './types.ts'
 
 /** The default message type of a publication. */
 export const PUBLISHED_TYPE = 'phoenix.agent.event.publish'
+/** The message type of the dead letter for a gap. */
+export const GAP_TYPE = 'phoenix.subscription.gap'
+
 /** An agent that cycles through more topics than this builds an attribute set for every message. */
 const MAX_CACHED_SETS = 4096
 
@@ -81,6 +84,22 @@ export function numberPublication(bytes: Uint8Array, sequence: number): Uint8Arr
   } catch {
     return bytes.slice()
   }
+}
+
+/** Builds the message that stands for a gap in a dead letter. Its topic is the pattern, and its data the error's details. */
+export function encodeGap(
+  builder: MessageBuilder,
+  source: string,
+  pattern: string,
+  { details }: MeshError
+): Uint8Array {
+  const routing = { pattern: 'publish-subscribe', topic: pattern, priority: 'normal' } as const
+  const guarantee = { mode: 'at-most-once', ordering: 'none' } as const
+  const draft = new Draft({ source, type: GAP_TYPE, subject: pattern, guarantee, routing, lineage: builder.lineage })
+  builder.stamp(draft, draft.attributes)
+  // Absent fields are left out.
+  builder.encode(draft, JSON.parse(JSON.stringify(details ?? {})))
+  return encodeStandalone(draft)
 }
 
 const ORDERED = new StandaloneDecoder()

@@ -70,6 +70,8 @@ export interface PubSubComponents {
   deadLetter?:
     | ((reader: LetterReader, bytes: Uint8Array, error: MeshError, attempts: number) => Promise<void>)
     | undefined
+  /** Stores a gap of a handler's subscription as a dead letter. Never rejects. */
+  deadGap?(reader: LetterReader, pattern: string, error: MeshError): Promise<void>
   /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
   prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
   /** Receives reports of damage in the publication log. */
@@ -101,8 +103,8 @@ export interface PublishOptions {
    * received it.
    *
    * With `'replicated'`, waits until a majority of the control plane has it, so that it survives the loss of this node.
-   * Rejects with `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM`. Publishing the same `id` and data again within 10 minutes stores
-   * nothing.
+   * Rejects with `ERR_NO_CONSENSUS`, `ERR_NO_QUORUM`, or `ERR_QUEUE_FULL` if a position fills the voters' log. Publishing
+   * the same `id` and data again within 10 minutes stores nothing.
    */
   durable?: boolean | 'replicated' | undefined
   /**
@@ -111,8 +113,9 @@ export interface PublishOptions {
    */
   waitFor?: { subscribers: number } | undefined
   /**
-   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, 10,000 without an answer from the control plane, 600,000 if a queue group's backlog is full,
-   * otherwise none. A default counts from the last progress of the transfer, and a given value is a hard limit.
+   * Timeout for the whole call, in ms. Default 5,000 with `waitFor` or `'at-least-once'`, 10,000 with
+   * `durable: 'replicated'`, and otherwise 60,000. A default counts from the last progress of the transfer, or of the
+   * subscription that fills the log. A given value is a hard limit.
    * With 0, backpressure fails the call with `ERR_BACKPRESSURE`.
    */
   timeout?: number | undefined
@@ -129,13 +132,16 @@ export interface SubscribeOptions extends QueueOptions {
   /** Runs on the subscriber's node. If it throws, the error is counted and the message is skipped. */
   filter?: ((message: Message<Payload>) => boolean) | undefined
   /**
-   * Default `'at-most-once'`. With `'at-least-once'`, a live publisher's messages arrive in order despite link failures
-   * and partitions, from its log if necessary. `ERR_GAP` reports messages that the log no longer has, or that
-   * overflowed after the subscription went unread for a minute.
+   * Default `'at-least-once'`, unless `overflow` is set. Each publisher's log then keeps the messages that the
+   * subscription has yet to read, and `publish()` waits if they fill it. `ERR_GAP` reports messages that cannot be had.
+   *
+   * With `'at-most-once'`, the subscription holds no log, `overflow` applies to its full queue, and it may be served by
+   * broadcast.
    */
   delivery?: 'at-most-once' | 'at-least-once' | undefined
   /**
-   * What to do when the queue is full. Default `'drop-oldest'`. At-least-once delivery allows only `'reject'`.
+   * What an at-most-once subscription does when its queue is full. Default `'drop-oldest'`. Setting it makes
+   * `'at-most-once'` the default, except for `'reject'` with a handler. At-least-once delivery allows only `'reject'`.
    *
    * - `'spill-to-disk'` queues the overflow on disk, in order, and requires `dataDir` (`ERR_NO_DATA_DIR`). After a
    *   restart, the agent's next spilling subscription to the same pattern reads it. `close()` discards it.
@@ -146,7 +152,8 @@ export interface SubscribeOptions extends QueueOptions {
   redirect?: RedirectTarget | undefined
   /**
    * Resumes where the subscription with this `name` stopped, even after subscriber and publishers restart. Throws
-   * `ERR_NO_DATA_DIR` without a data folder, or `ERR_ALREADY_REGISTERED` if the agent already has it open.
+   * `ERR_NO_DATA_DIR` without a data folder, or `ERR_ALREADY_REGISTERED` if the agent already has it open. While it
+   * is closed, it holds its publishers' logs until it is deleted, or for `limits.retention.age`.
    *
    * With `'replicated'`, the control plane keeps the position, so the subscription resumes on any host and needs no
    * data folder. A second subscription with the name waits until the first one closes or fails. With `queue`, the members
@@ -156,14 +163,14 @@ export interface SubscribeOptions extends QueueOptions {
   /** The name of a durable subscription: 1 to 128 characters, scoped to the agent. */
   name?: string | undefined
   /**
-   * Where to start in publishers' logs: `'now'` (default), `'start'`, a time or a sequence number. Live messages follow
-   * without a gap. Ignored when a durable subscription resumes. Like `durable`, it implies at-least-once delivery and
-   * never slows publishers.
+   * Where to start in publishers' logs: `'now'`, `'start'`, a time or a sequence number. The default is `'start'` with
+   * `durable`, and otherwise `'now'`. Live messages follow without a gap. Ignored when a durable subscription resumes.
+   * Like `durable`, it requires at-least-once delivery.
    */
   from?: SubscribeFrom | undefined
   /**
    * Joins the queue group of this name (1 to 128 characters). Each publication goes to one idle member of the group.
-   * With `delivery: 'at-least-once'`, a message that a member leaves unacknowledged goes to another member, and
+   * With at-least-once delivery, a message that a member leaves unacknowledged goes to another member, and
    * becomes a dead letter after `limits.maxRetries` retries or `limits.maxCrashes` crashes. Cannot be combined with
    * `durable: true`, `overflow` or the watermarks. `from` applies to the replicated publications of a new group.
    */
@@ -240,15 +247,17 @@ export interface SubscriptionStats {
  * A stream of publications. Concurrent loops share its messages. Exiting a loop does not close it; use `close()` or
  * `await using`.
  *
- * With at-least-once delivery, requesting the next message acknowledges the previous one. An iterator cannot tell
- * `break` from an exception, so in both cases the next loop starts with the same message. To take messages one at a
- * time, call `next()` on a single iterator.
+ * Requesting the next message acknowledges the previous one. By default, so does leaving the loop. With an explicit
+ * `delivery: 'at-least-once'`, `from` or `durable`, the next loop starts with the same message, because an iterator
+ * cannot tell `break` from an exception. To take messages one at a time, call `next()` on a single iterator.
  *
- * `next()` rejects with `ERR_GAP` if an acknowledged subscription has missed messages, or may have. `details` has the
+ * Unless it is durable, a subscription stops holding its publishers' logs when its queue is full and no loop has asked
+ * for a message for 30 s, or the loop has ended.
+ *
+ * `next()` rejects with `ERR_GAP` if an at-least-once subscription has missed messages, or may have. `details` has the
  * `publisher` and, if known, a `reason` and a count of `messages`. The next loop continues after the gap.
  *
- * Without `durable`, queued and unacknowledged messages are lost on close or exit. So are messages that a publisher had
- * not sent when it died; the `lost` event reports this when it returns.
+ * Without `durable`, queued and unacknowledged messages are lost on close or exit.
  *
  * @example
  * await using subscription = planner.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 })
@@ -264,11 +273,14 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
   readonly ready: Promise<void>
   /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */
   readonly position: LogOffset | undefined
-  /** The acknowledged position in each publisher's log, for `from.after`. Empty without `durable` or `from`. */
+  /**
+   * The acknowledged position in the log of each publisher that has had entries for it, for `from.after`. Empty without
+   * `durable` or `from`.
+   */
   offsets?(): LogProgress[]
   /** Closes the subscription. A durable one saves its position first, or rejects with `ERR_STORAGE`. */
   close(): Promise<void>
-  /** Closes the subscription and deletes its stored position. Rejects with `ERR_STORAGE`. */
+  /** Closes the subscription and deletes its position, also at all reachable publishers. Rejects with `ERR_STORAGE`. */
   unsubscribe(): Promise<void>
   stats(): SubscriptionStats
 }
@@ -284,13 +296,18 @@ export interface Positions {
   /** Yields the positions that this node may use. `timeout` applies to each page. */
   list(options?: WaitOptions): AsyncIterableIterator<PositionRecord>
   /**
-   * Creates a durable position before its first subscriber exists. An existing position is not moved.
+   * Creates a durable position before its first subscriber exists, by default at the oldest retained publication. An
+   * existing position is not moved.
    *
    * @example
    * await node.positions.declare({ queue: 'renderers', pattern: 'jobs.>' })
    */
   declare(position: PositionName, options?: WaitOptions & { from?: SubscribeFrom | undefined }): Promise<DeclareReply>
-  /** Resolves with false if there is no such position. Rejects with `ERR_ALREADY_REGISTERED` while it is held. */
+  /**
+   * Deletes the position, and its cursors at all reachable publishers. That includes the cursors of a closed subscription
+   * with `durable: true`. Resolves with false if neither the control plane nor this node's log has it. Rejects with
+   * `ERR_ALREADY_REGISTERED` while it is held.
+   */
   delete(position: PositionName, options?: WaitOptions): Promise<boolean>
 }
 
@@ -340,10 +357,10 @@ export type PubSubEvent =
   | { kind: 'filter-error'; owner: string; pattern: string; errors: number; error: unknown }
   | { kind: 'undelivered'; peer: string; reason: string; frames: number }
   | { kind: 'refused'; peer: string; reason: RefusalReason; count: number }
-  /** Publications could not be written to disk, so log readers will miss them. */
+  /** The log cannot be written. Its new entries stay in memory, and `publish()` rejects until a retry succeeds. */
   | { kind: 'unlogged'; messages: number }
   /**
-   * Broadcast packets, stream batches or log entries were lost. The count is undefined if the publisher's log was
+   * Broadcast packets or log entries were lost. The count is undefined if the publisher's log was
    * replaced.
    */
   | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
@@ -355,16 +372,14 @@ export type PubSubEvent =
   | { kind: 'queue-member-ejected'; queue: string; peer: string; duration: number }
   /** A queue group gave up on a publication, which becomes a dead letter. `crashes` counts failures and crashes. */
   | { kind: 'queue-poisoned'; queue: string; topic: string; id: string; crashes: number; message: string }
-  /** The publisher is gone and no peer can supply its log entries `from` to `to`. They are read if it returns. */
+  /** The publisher is gone with its unread log entries `from` to `to`. They are read if it returns. */
   | { kind: 'publications-unavailable'; owner: string; pattern: string; publisher: string; from: number; to: number }
-  /** Reading this node's publication log failed. The subscriber on `peer` keeps its position and tries again. */
+  /** Reading this node's publication log failed. The cursors of `peer` keep their positions, and the read is retried. */
   | { kind: 'publication-log-unreadable'; peer: string; error: unknown }
   /** The replicated publications cannot be read at present. Subscriptions keep their positions and try again. */
   | { kind: 'replicated-log-unreadable'; code: string; message: string }
   /** Another process holds the position of a `durable: 'replicated'` subscription, until an event with `released`. */
   | { kind: 'subscription-standby'; owner: string; pattern: string; name: string; released: boolean }
-  /** A new replicated position starts after `messages` retained publications. `owner` is its agent or queue group. */
-  | { kind: 'publications-skipped'; owner: string; name: string; pattern: string; messages: number }
   | OrderedEvent
 
 /** The persistent storage of publish-subscribe. */

@@ -39,7 +39,7 @@ export function atMostOnceReaders(route: Route): Reader[] {
 }
 
 export function reliableReaders(interested: readonly PeerInterest[]): Reader[] {
-  const reason = 'at-least-once delivery uses a dedicated stream with retransmission'
+  const reason = 'at-least-once delivery goes over its link, and continues from the log if it falls behind'
   return interested.map(({ peer, subscribers }) => ({
     peer,
     subscribers,

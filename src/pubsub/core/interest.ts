@@ -5,10 +5,9 @@ import { PatternTrie } from '../../base/core/collections/pattern-trie.ts'
 import { sharedSet } from '../../base/core/collections/shared-set.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 
-/** The announcement of one pattern, stored under `subscription/<id>` in the membership view. */
+/** The announcement of the at-most-once subscriptions to one pattern, stored under `subscription/<id>` in the membership view. */
 export interface InterestEntry {
   pattern: string
-  delivery: 'at-most-once' | 'at-least-once'
   /** The number of subscriptions with this pattern on the node. */
   count: number
   /** A subscription applies backpressure, so publishers must use the link even if they also broadcast. */
@@ -49,15 +48,84 @@ export function isPattern(value: unknown): value is string {
 /** Parses an announcement. Returns undefined if it is invalid. */
 export function readInterest(value: unknown): InterestEntry | undefined {
   if (typeof value !== 'object' || value === null) return undefined
-  const { pattern, count, linked, delivery } = value as Record<string, unknown>
+  const { pattern, count, linked } = value as Record<string, unknown>
   if (!isPattern(pattern) || typeof count !== 'number') return undefined
   if (!Number.isInteger(count) || count < 1 || count > MAX_COUNT) return undefined
-  const reliable = delivery === 'at-least-once'
-  return { pattern, delivery: reliable ? 'at-least-once' : 'at-most-once', count, linked: linked === true }
+  return { pattern, count, linked: linked === true }
+}
+
+const CURSOR_KINDS = ['live', 'log', 'yielding', 'durable', 'replicated'] as const
+const MAX_NAME_LENGTH = 1_024
+
+/** The announcement of one at-least-once subscription, for which each publisher keeps a cursor. */
+export interface CursorInterest {
+  readonly pattern: string
+  readonly agent: string
+  /** Set if it is durable. */
+  readonly name?: string | undefined
+  /** `log` has the option `from`. So has `yielding`, which gets a gap rather than make a publisher wait. */
+  readonly kind: (typeof CURSOR_KINDS)[number]
+  /** Whether it may start before the end of a log. */
+  readonly seeks: boolean
+}
+
+export function readCursorInterest(value: unknown): CursorInterest | undefined {
+  const { pattern, agent, name, kind, seeks } = Object(value) as CursorInterest
+  if (!isPattern(pattern) || !CURSOR_KINDS.includes(kind)) return undefined
+  return isName(agent) && isName(name ?? '')
+    ? { pattern, agent, name: name ?? undefined, kind, seeks: seeks === true }
+    : undefined
+}
+
+/** A durable subscription that is closed, as the nodes that knew it announce it. `idle` is for how many ms. */
+export interface ClosedSubscription extends CursorInterest {
+  readonly peer: string
+  readonly idle: number
+}
+
+export const MAX_CLOSED_SUBSCRIPTIONS = 256
+
+/** Skips the invalid items. */
+export function readClosedSubscriptions(value: unknown): ClosedSubscription[] {
+  return (Array.isArray(value) ? value.slice(0, MAX_CLOSED_SUBSCRIPTIONS) : []).flatMap((item) => {
+    const [peer, agent, name, pattern, isReplicated, idle] = Array.isArray(item) ? item : []
+    const interest = readCursorInterest({
+      agent,
+      name,
+      pattern,
+      kind: isReplicated === true ? 'replicated' : 'durable'
+    })
+    return interest !== undefined && isName(peer) && isName(name) && isCount(idle) ? [{ ...interest, peer, idle }] : []
+  })
+}
+
+/** Deletes the durable position of an `agent` and `name`, on one `peer` or any, or that of a `queue`. */
+export interface CursorDeletion {
+  readonly pattern: string
+  readonly agent?: string | undefined
+  readonly name?: string | undefined
+  readonly queue?: string | undefined
+  readonly peer?: string | undefined
+}
+
+export function readCursorDeletion(value: unknown): CursorDeletion | undefined {
+  const { pattern, ...names } = Object(Object(value).deleted) as CursorDeletion
+  const [agent, name, queue, peer] = [names.agent, names.name, names.queue, names.peer].map((one) =>
+    isName(one) ? one : undefined
+  )
+  return isPattern(pattern) ? { pattern, agent, name, queue, peer } : undefined
+}
+
+function isName(value: unknown): value is string {
+  return typeof value === 'string' && value.length <= MAX_NAME_LENGTH && value.isWellFormed()
 }
 
 /** One member of a queue group, as its node announces it. */
-export interface QueueInterest extends Pick<InterestEntry, 'pattern' | 'delivery'> {
+export interface QueueInterest {
+  pattern: string
+  delivery: 'at-most-once' | 'at-least-once'
+  /** Whether its group has a durable position. */
+  isDurable?: boolean
   queue: string
   member: number
   /** When the member was created, in its node's steady time. Undefined for a member on this node. */
@@ -66,9 +134,16 @@ export interface QueueInterest extends Pick<InterestEntry, 'pattern' | 'delivery
 
 /** Returns undefined unless the announced value describes a member of a queue group. */
 export function readQueueInterest(value: unknown): QueueInterest | undefined {
-  const { pattern, queue, member, acknowledges, created } = Object(value) as Record<string, unknown>
-  if (typeof queue !== 'string' || !isPattern(pattern) || !isCount(member) || !isCount(created)) return undefined
-  return { pattern, queue, member, delivery: acknowledges === true ? 'at-least-once' : 'at-most-once', created }
+  const { pattern, queue, member, acknowledges, created, durable } = Object(value) as Record<string, unknown>
+  if (!isName(queue) || !isPattern(pattern) || !isCount(member) || !isCount(created)) return undefined
+  return {
+    pattern,
+    queue,
+    member,
+    delivery: acknowledges === true ? 'at-least-once' : 'at-most-once',
+    created,
+    isDurable: durable === true
+  }
 }
 
 function isCount(value: unknown): value is number {
@@ -84,21 +159,11 @@ export function readChannels(value: unknown): ReadonlySet<number> {
 export class InterestTable {
   readonly #patterns = new PatternTrie<PatternInterest>()
   readonly #peers = new Map<string, PeerState>()
-  readonly #patternsPerPeer: number
   /** Incremented on every change. */
   generation = 0
 
-  constructor(patternsPerPeer: number) {
-    this.#patternsPerPeer = patternsPerPeer
-  }
-
   get patterns(): number {
     return this.#patterns.size
-  }
-
-  /** Whether the peer has any subscription. */
-  has(peer: string): boolean {
-    return (this.#peers.get(peer)?.entries.size ?? 0) > 0
   }
 
   #peer(peer: string): PeerState {
@@ -107,22 +172,19 @@ export class InterestTable {
     return state
   }
 
-  /** Records the peer's announcement under `key`; undefined withdraws it. Returns false if the peer is at its limit. */
-  set(peer: string, key: string, entry: InterestEntry | undefined): boolean {
-    const known = this.#peers.get(peer)?.entries
-    const before = known?.get(key)
-    if (entry === undefined && before === undefined) return true
-    if (entry !== undefined && before === undefined && (known?.size ?? 0) >= this.#patternsPerPeer) return false
+  /** Records the peer's announcement under `key`; undefined withdraws it. */
+  set(peer: string, key: string, entry: InterestEntry | undefined): void {
+    const before = this.#peers.get(peer)?.entries.get(key)
+    if (entry === undefined && before === undefined) return
     this.generation++
     if (before !== undefined) this.#withdraw(peer, key, before)
-    if (entry === undefined) return true
+    if (entry === undefined) return
     this.#peer(peer).entries.set(key, entry)
     let pattern = this.#patterns.get(entry.pattern)
     if (pattern === undefined) this.#patterns.set(entry.pattern, (pattern = { byPeer: new Map() }))
     const entries = pattern.byPeer.get(peer)
     if (entries === undefined) pattern.byPeer.set(peer, [entry])
     else entries.push(entry)
-    return true
   }
 
   #withdraw(peer: string, key: string, entry: InterestEntry): void {

@@ -11,7 +11,6 @@ import type { Publication } from '../common/publication.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
 import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
 import type { AbsentBacklog, Route, Targets } from '../core/route.ts'
-import type { Consumer, RemoteObstacle } from '../core/waits.ts'
 import type { FrameHandlers, Way, WayContext, WaySender } from '../way.ts'
 
 /** As much as one read from a socket can complete in plain batches, so a subscription's queue gets no larger bursts. */
@@ -33,7 +32,6 @@ interface Run {
 export class DirectWay implements Way, WaySender<Route> {
   readonly name = 'direct'
   readonly stampPath = DeliveryPath.link
-  readonly senders = [this]
   readonly frames: FrameHandlers = {
     [FRAME.messages]: (link, body) => void this.#receive(link, body),
     [FRAME.asked]: (link, body) => {
@@ -90,15 +88,6 @@ export class DirectWay implements Way, WaySender<Route> {
 
   awaited({ linked }: Route): string[] {
     return linked.peers.filter((peer) => !this.#outbound.ready([peer]))
-  }
-
-  /** A link is never forced. Its receiver returns credit in place of a pass. */
-  obstacles(route: Route): RemoteObstacle[] {
-    return this.awaited(route).map((peer) => ({ peer, via: 'link', name: '' }))
-  }
-
-  consumers({ peer, via }: RemoteObstacle): Consumer[] {
-    return via === 'link' ? this.#c.pressure.holding(peer) : []
   }
 
   /** A publication with a token gets its own batch, which receivers acknowledge. */

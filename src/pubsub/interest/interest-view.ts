@@ -7,11 +7,15 @@ import type { Membership, Pinning } from '../../membership/types.ts'
 import type { SteadyClock } from '../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import {
-  type InterestEntry,
+  type ClosedSubscription,
+  type CursorDeletion,
+  type CursorInterest,
   InterestTable,
-  type PeerInterest,
   type QueueInterest,
   readChannels,
+  readClosedSubscriptions,
+  readCursorDeletion,
+  readCursorInterest,
   readInterest,
   readQueueInterest
 } from '../core/interest.ts'
@@ -19,10 +23,14 @@ import { type AnnouncedVacancy, readVacancies } from '../core/queue-vacancies.ts
 import { isWitnessed } from '../core/witness.ts'
 
 export const SUBSCRIPTION_PREFIX = 'subscription/'
+/** Followed by the id of an at-least-once subscription. */
+export const CURSOR_PREFIX = `${SUBSCRIPTION_PREFIX}#`
 export const CHANNELS_KEY = 'subscription-channels'
 /** Lists the queue groups that collect publications while they have no member. */
 export const VACANCIES_KEY = 'queue-vacancies'
 
+/** Lists the durable subscriptions that are closed, for the publishers that start meanwhile. */
+export const CLOSED_KEY = 'closed-subscriptions'
 /** Announcements that arrive within this time of a new connection may be older than the connection. */
 const EXCHANGE_MS = 10_000
 
@@ -36,29 +44,25 @@ export interface PeerListener {
   up?(peer: string, began: number): void
   /** A member is leaving the view, and `down` follows. `failed` is false after a graceful stop. */
   leaving?(peer: string, incarnation: number, failed: boolean): void
-  /** `mayReturn` is true if the peer may only be cut off. */
-  down?(peer: string, mayReturn: boolean, reason: Departure, witnessed: boolean): void
+  /** `mayReturn` is true if the peer may only be cut off. It is `witnessed` if this node was in contact until its end. */
+  down?(peer: string, mayReturn: boolean, witnessed: boolean): void
   /** `isAbsent` has changed for the peer. */
   absence?(peer: string): void
   /** An unreachable peer has lost the right to one of its subscriptions. */
   forbidden?(peer: string): void
+  /** The access rules have changed. */
+  rulesChanged?(): void
   /** A peer that has left the view is no longer awaited. `failed` is false after a graceful stop. */
   gone?(peer: string, failed: boolean): void
-  /** A peer with at-least-once subscriptions was declared dead. */
-  away?(peer: string): void
-  /** A peer returned with the same incarnation. */
-  back?(peer: string): void
   /** A peer has a new incarnation, which must not receive earlier publications. */
   newIncarnation?(peer: string): void
-  /** A peer announced an at-least-once subscription. `first` is true if it had none before. */
-  wanted?(peer: string, number: number, first: boolean): void
-  /** A peer has no at-least-once subscriptions left. */
-  unwanted?(peer: string): void
+  /** A peer announced an at-least-once subscription, or withdrew the one with this id. */
+  cursor?(peer: string, id: number, interest: CursorInterest | undefined): void
+  closedSubscription?(subscription: ClosedSubscription): void
+  cursorDeleted?(peer: string, deletion: CursorDeletion): void
   /** A peer announced a member of a queue group under `key`, or withdrew the announcement under that key. */
   queueMember?(peer: string, key: string, member: QueueInterest | undefined): void
   queueVacancy?(peer: string, vacancy: AnnouncedVacancy): void
-  /** A peer announced more patterns than this node accepts. */
-  tooMany?(peer: string): void
 }
 
 /**
@@ -67,16 +71,12 @@ export interface PeerListener {
  */
 export class InterestView {
   /** At-most-once subscriptions. */
-  readonly table: InterestTable
-  /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetReliable`. */
-  readonly reliable: InterestTable
+  readonly table = new InterestTable()
   readonly #membership: Membership & Pinning
   readonly #admission: Pick<TopicAuthorizer, 'reads' | 'mayRead'>
   /** When each live peer joined the view, in steady time. */
   readonly #peers = new Map<string, number>()
   readonly #clock: SteadyClock
-  /** The incarnation of each peer in `reliable`. */
-  readonly #incarnations = new Map<string, number>()
   readonly #absent = new Set<string>()
   /** The patterns that the access rules have allowed, by peer and entry key. It includes queue members. */
   readonly #allowed = new Map<string, Map<string, string>>()
@@ -91,7 +91,6 @@ export class InterestView {
   constructor(
     membership: Membership & Pinning,
     clock: SteadyClock,
-    patternsPerPeer: number,
     admission: Pick<TopicAuthorizer, 'reads' | 'mayRead' | 'onChange'>,
     reconnections?: Reconnections
   ) {
@@ -103,8 +102,6 @@ export class InterestView {
     })
     this.#clock = clock
     this.#admission = admission
-    this.table = new InterestTable(patternsPerPeer)
-    this.reliable = new InterestTable(patternsPerPeer)
     this.#membership = membership
     this.#partial = membership.partial
     // It subscribes before the ways do, so that an old incarnation's link is discarded before they use the peer.
@@ -134,15 +131,12 @@ export class InterestView {
     const forbidden = [...this.#allowed.keys()].filter(
       (peer) => isAway(this.#reconnections?.stateOf(peer) ?? 'up') && this.#disallow(peer)
     )
-    for (const peer of this.#absent) {
-      for (const table of [this.table, this.reliable])
-        table.restrict(peer, (pattern) => this.#admission.reads(peer, pattern))
-      if (!this.reliable.has(peer)) this.#notify((listener) => listener.unwanted?.(peer))
-    }
+    for (const peer of this.#absent) this.table.restrict(peer, (pattern) => this.#admission.reads(peer, pattern))
     for (const { record, entries } of this.#membership.members()) {
       for (const { key, value } of entries.values()) this.#entry(record.peer, key, value)
     }
     for (const peer of forbidden) this.#notify((listener) => listener.forbidden?.(peer))
+    this.#notify((listener) => listener.rulesChanged?.())
     this.#notify((listener) => listener.changed?.())
   }
 
@@ -244,14 +238,11 @@ export class InterestView {
     // The links have already ended the absence of a peer that returns with a new incarnation.
     const isResuming = this.isAbsent(peer)
     // A resuming peer's announcements stay while they arrive again, with tombstones for those that it has withdrawn.
-    if (!isResuming) this.table.removePeer(peer)
-    if (isResuming || this.#incarnations.get(peer) === incarnation) this.#notify((listener) => listener.back?.(peer))
-    else {
-      this.forgetReliable(peer)
+    if (!isResuming) {
+      this.#allowed.delete(peer)
+      this.table.removePeer(peer)
       this.#notify((listener) => listener.newIncarnation?.(peer))
     }
-    this.#incarnations.set(peer, incarnation)
-    this.reliable.generation++
     this.#peers.set(peer, this.#clock.now())
     this.#notify((listener) => listener.joining?.(peer, incarnation))
     for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
@@ -265,24 +256,9 @@ export class InterestView {
     if (reason === 'dead' && this.#reconnections?.isReconnecting(peer)) this.#absent.add(peer)
     this.#peers.delete(peer)
     this.#notify((listener) => listener.leaving?.(peer, incarnation, reason !== 'left'))
-    this.reliable.generation++
     if (!this.isAbsent(peer)) this.#gone(peer, reason !== 'left')
-    this.#notify((listener) => listener.down?.(peer, mayReturn, reason, isWitnessed(member, reason)))
-    if (mayReturn && this.reliable.has(peer)) this.#notify((listener) => listener.away?.(peer))
-    else this.forgetReliable(peer)
+    this.#notify((listener) => listener.down?.(peer, mayReturn, isWitnessed(member, reason)))
     if (wasAbsent !== this.isAbsent(peer)) this.#absenceChanged(peer)
-  }
-
-  /** The live peers with an at-least-once subscription to the topic. */
-  reliableOf(topic: string): PeerInterest[] {
-    return this.reliable.match(topic).filter(({ peer }) => this.#peers.has(peer) && !this.isAbsent(peer))
-  }
-
-  /** Drops the peer's at-least-once subscriptions after it restarts or its retention expires. */
-  forgetReliable(peer: string): void {
-    this.#incarnations.delete(peer)
-    this.reliable.removePeer(peer)
-    this.#notify((listener) => listener.unwanted?.(peer))
   }
 
   #entry(peer: string, key: string, value: unknown): boolean {
@@ -293,38 +269,37 @@ export class InterestView {
       for (const vacancy of readVacancies(value))
         if (this.#admission.mayRead(peer, vacancy[1]))
           this.#notify((listener) => listener.queueVacancy?.(peer, vacancy))
+    } else if (key === CLOSED_KEY) {
+      for (const closed of readClosedSubscriptions(value))
+        if (this.#admission.mayRead(peer, closed.pattern))
+          this.#notify((listener) => listener.closedSubscription?.(closed))
+    } else if (key.startsWith(CURSOR_PREFIX)) {
+      const id = Number(key.slice(CURSOR_PREFIX.length))
+      const cursor = Number.isSafeInteger(id) && id > 0 ? readCursorInterest(value) : undefined
+      if (this.#allow(peer, key, cursor?.pattern) || cursor === undefined)
+        this.#notify((listener) => listener.cursor?.(peer, id, cursor))
     } else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
     else {
       const member = readQueueInterest(value)
       const entry = member === undefined ? readInterest(value) : undefined
-      const pattern = (member ?? entry)?.pattern
-      const allowed = pattern !== undefined && this.#admission.reads(peer, pattern)
-      if (allowed) this.#allowed.set(peer, (this.#allowed.get(peer) ?? new Map()).set(key, pattern))
-      else this.#allowed.get(peer)?.delete(key)
+      const allowed = this.#allow(peer, key, (member ?? entry)?.pattern)
+      this.table.set(peer, key, allowed ? entry : undefined)
       this.#notify((listener) => listener.queueMember?.(peer, key, allowed ? member : undefined))
-      this.#want(peer, key, allowed ? entry : undefined)
+      const deletion = readCursorDeletion(value)
+      if (deletion !== undefined) this.#notify((listener) => listener.cursorDeleted?.(peer, deletion))
     }
     return true
   }
 
-  #want(peer: string, key: string, entry: InterestEntry | undefined): void {
-    const wanted = this.reliable.has(peer)
-    const reliable = entry?.delivery === 'at-least-once'
-    const taken = this.table.set(peer, key, reliable ? undefined : entry)
-    if (!this.reliable.set(peer, key, reliable ? entry : undefined) || !taken)
-      this.#notify((listener) => listener.tooMany?.(peer))
-    if (reliable && this.reliable.has(peer)) this.#notify((listener) => listener.wanted?.(peer, numberOf(key), !wanted))
-    else if (wanted && !this.reliable.has(peer)) this.#notify((listener) => listener.unwanted?.(peer))
+  #allow(peer: string, key: string, pattern: string | undefined): boolean {
+    const allowed = pattern !== undefined && this.#admission.reads(peer, pattern)
+    if (allowed) this.#allowed.set(peer, (this.#allowed.get(peer) ?? new Map()).set(key, pattern))
+    else this.#allowed.get(peer)?.delete(key)
+    return allowed
   }
 
   stop(): void {
     this.#unsubscribe()
     this.#unwatch?.()
   }
-}
-
-/** Returns the announcement number in `key`, starting at 1, or 0 if it has none. */
-export function numberOf(key: string): number {
-  const serial = Number.parseInt(key.slice(SUBSCRIPTION_PREFIX.length), 36)
-  return Number.isSafeInteger(serial) ? serial + 1 : 0
 }

@@ -1,40 +1,59 @@
-/** The local way: delivery to the subscriptions on the publishing node. It also opens at-most-once subscriptions. */
+/** The local way: opens at-most-once subscriptions, and gives them the publications of their own node. */
 
-import type { WayName } from '../common/publication.ts'
-import type { Reader } from '../core/explain.ts'
-import type { Consumer } from '../core/waits.ts'
-import type { LocalSubscriptions, Offered } from '../subscription/local-subscriptions.ts'
+import { channelOfPattern } from '../../base/core/topic.ts'
 import { LocalSubscription } from '../subscription/subscription.ts'
-import type { Way, WayContext, WaySender } from '../way.ts'
-import { type Channels, openAnnounced } from './announced-subscription.ts'
+import type { Subscribed, SubscribeRequest, WayContext, WaySender } from '../way.ts'
+
+/** Keeps this node in the broadcast channels that its subscriptions need. */
+export interface Channels {
+  need(channel: number): void
+  release(channel: number): void
+  countWildcard(change: 1 | -1): void
+}
 
 export function createLocalWay(context: WayContext, channels: Channels) {
-  const { local, reliableLocal } = context
   return {
-    senders: [
-      localSender(context, 'local', 'at-most-once', local),
-      localSender(context, 'reliable-local', 'at-least-once', reliableLocal)
-    ],
-    subscribe: (request) =>
-      openAnnounced(context, request, { channels, index: local, create: (own) => new LocalSubscription(own, context) })
-  } satisfies Way
+    sender: localSender(context),
+    subscribe: (request: SubscribeRequest) => subscribe(context, channels, request)
+  }
+}
+
+function subscribe(context: WayContext, channels: Channels, request: SubscribeRequest): Subscribed {
+  const { announcer, routes, local } = context
+  const { pattern, options } = request
+  const isLinked = options.overflow === 'reject'
+  const channel = channelOfPattern(pattern)
+  let isAnnounced = false
+  const closed = (): void => {
+    local.remove(subscription)
+    routes.invalidate()
+    if (channel !== undefined) channels.release(channel)
+    else channels.countWildcard(-1)
+    if (isAnnounced) announcer.remove(pattern, isLinked)
+    request.closed(subscription)
+  }
+  const subscription: LocalSubscription = new LocalSubscription({ ...request, closed }, context)
+  local.add(subscription)
+  routes.invalidate()
+  if (channel !== undefined) channels.need(channel)
+  else channels.countWildcard(1)
+  const announce = async (): Promise<void> => {
+    subscription.signal.throwIfAborted()
+    isAnnounced = true
+    await announcer.add(pattern, isLinked, subscription.signal)
+  }
+  return { subscription, announce }
 }
 
 /** Its targets are the topic, because a cached list would keep closed subscriptions alive. */
-function localSender<S extends Offered & Consumer>(
-  { self, stats }: WayContext,
-  name: WayName,
-  delivery: Reader['delivery'],
-  subscriptions: LocalSubscriptions<S>
-): WaySender<string> {
+function localSender({ self, stats, local: subscriptions }: WayContext): WaySender<string> {
   return {
-    name,
+    name: 'local',
     targets: (topic) => (subscriptions.size > 0 && subscriptions.matching(topic).length > 0 ? topic : undefined),
-    canTake(topic, { forced }) {
-      for (const subscription of subscriptions.matching(topic)) if (subscription.appliesBackpressure) return forced
+    canTake(topic) {
+      for (const subscription of subscriptions.matching(topic)) if (subscription.appliesBackpressure) return false
       return true
     },
-    obstacles: (topic) => subscriptions.matching(topic).filter(({ appliesBackpressure }) => appliesBackpressure),
     add(topic, publication) {
       const reached = subscriptions.deliver(self, topic, publication.keep(), false, publication.head)
       publication.local += reached
@@ -43,7 +62,13 @@ function localSender<S extends Offered & Consumer>(
     subscribers: (topic) => subscriptions.matching(topic).length,
     explain(topic, { local }) {
       const subscribers = subscriptions.matching(topic).length
-      local.push({ peer: self, path: 'local', reason: 'the subscription is on this node', subscribers, delivery })
+      local.push({
+        peer: self,
+        path: 'local',
+        reason: 'the subscription is on this node',
+        subscribers,
+        delivery: 'at-most-once'
+      })
     }
   }
 }

@@ -1,4 +1,3 @@
-import type { StartPosition } from '../../../protocols/publish-subscribe/messages.ts'
 import type { LogOffset, SubscribeOptions } from '../common/types.ts'
 
 /** The normalised `from` option: where a subscription starts in publishers' logs. */
@@ -11,9 +10,10 @@ export interface LogStart {
   after?: readonly Omit<LogOffset, 'time'>[]
 }
 
-export function logStartOf(from: SubscribeOptions['from']): LogStart {
+/** Without `from`, a new durable position begins at the oldest retained publication, and any other subscription now. */
+export function logStartOf({ from, durable }: Pick<SubscribeOptions, 'from' | 'durable'>): LogStart {
   if (from === undefined || from === 'now' || from === 'start') {
-    return { kind: from ?? 'now', value: 0, publisher: undefined }
+    return { kind: from ?? (durable ? 'start' : 'now'), value: 0, publisher: undefined }
   }
   if ('after' in from) return { kind: 'time', value: toMs(from.time), publisher: undefined, after: from.after }
   const publisher = from.publisher?.toString()
@@ -28,17 +28,4 @@ function toMs(time: Date | number): number {
 /** Whether the subscription is owed what the publisher has published since its creation, and nothing older. */
 export function startsAtCreation(publisher: string, from: LogStart): boolean {
   return from.kind === 'now' || (from.publisher ?? publisher) !== publisher
-}
-
-/**
- * The start position for a publisher without a cursor. One that is discovered `late` is read from the subscription's
- * creation, which the fetch states beside the time 0.
- */
-export function beginningWith(
-  publisher: string,
-  from: LogStart,
-  late: boolean
-): { beginning: StartPosition; value: number } {
-  if (!startsAtCreation(publisher, from)) return { beginning: from.kind, value: from.value }
-  return late ? { beginning: 'time', value: 0 } : { beginning: 'now', value: 0 }
 }

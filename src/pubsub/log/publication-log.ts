@@ -1,9 +1,9 @@
 /** The append-only log of this node's publications. */
 
 import { type Head, joinedLength } from '../../../protocols/envelope/header/head.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import { decodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
-import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
-import { matches } from '../../base/core/topic-pattern.ts'
+import type { LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
 import { storageError } from '../../storage/errors.ts'
 import { openLog } from '../../storage/log/open-log.ts'
@@ -11,100 +11,87 @@ import { HEADER_BYTES } from '../../storage/log/record.ts'
 import type { SegmentLog } from '../../storage/log/segment-log.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
-import { CompactedScan, logEntryOf } from './compacted-scan.ts'
-import type { EvictedTopics } from './core/evicted-topics.ts'
+import type { LogNeeds } from './core/compacted-log.ts'
 import { LogTail } from './core/log-tail.ts'
 import { cutAfter, type LogCut, LogTimeline } from './core/log-timeline.ts'
 import { MemoryCompactor } from './core/memory-compactor.ts'
-import { PublishedTopics } from './core/published-topics.ts'
-import { Retention } from './core/retention.ts'
+import { Retention, type RetentionBounds, weightOf } from './core/retention.ts'
+import { TopicIndex } from './core/topic-index.ts'
 import { DiskCompactor } from './disk-compactor.ts'
 import { readLogId } from './log-id.ts'
 import type { PackIndex } from './pack-codec.ts'
 import { PackFiles } from './pack-files.ts'
 import { DefiningRecords, RecordWriter } from './records.ts'
-import { DiskScan, TailScan } from './scan.ts'
-import type { Compactor, LogScan, ReadableLog } from './types.ts'
+import { type Compactor, LogScan } from './scan.ts'
 
 /** Estimated size of a record's header and topic. */
-const RECORD_OVERHEAD_BYTES = 64
+export const RECORD_OVERHEAD_BYTES = 64
+/** The most that cursors may hold in memory, whatever the limit for a disk is. */
+const MAX_MEMORY_BYTES = 64 * 2 ** 20
+const RETRY_MS = 1_000
 
 export interface PublicationLogComponents {
   clock: Clock
   limits: LogLimits
   /** The ID of a new log: this node's incarnation. */
   logId: number
+  cursors: LogNeeds
   /** Returns a random id for this process run. Called at the first publication. */
   newRun(): number
   report: StorageReport
-  /** Called when more entries become readable. */
-  grown(): void
-  /** Called when the write buffer has capacity again. */
+  /** Called when `full` may have become false. */
   open(): void
-  /**
-   * Called with the number of latest publications that could not be written, and with how many of them on each
-   * topic have no caller that is told.
-   */
-  failed(messages: number, topics: Map<string, number>): void
+  /** Called when writes begin to fail, with the number of entries that are only in memory. */
+  failed(messages: number): void
 }
 
 /**
- * Entries are numbered from 1. The tail is in memory; with a data folder, the log is also on disk within
- * `limits.retention`. Older entries of quiet topics outlast a flood in a `CompactedLog`.
+ * Entries are numbered from 1. The tail is in memory. With a data folder, the log is also on disk within
+ * `limits.retention`. It never evicts an entry that a cursor needs.
  *
- * Invariant: readers never see an entry above `last`, because its number may be reused until it is on disk.
+ * Readers see entries before they are written. A crash may lose those and reuse their numbers, which `history` reveals.
  */
-export class PublicationLog implements ReadableLog {
+export class PublicationLog {
   readonly #c: PublicationLogComponents
   readonly #recent: LogTail
   readonly #retention: Retention
-  readonly topics = new PublishedTopics()
-  readonly #inMemory: MemoryCompactor
+  readonly topics = new TopicIndex()
+  #compactor: Compactor
   #onDisk: DiskCompactor | undefined
   #disk: SegmentLog | undefined
   #records: RecordWriter | undefined
+  /** The limits that cursors share. */
+  bounds: RetentionBounds
   logId: number
-  /** The last sequence number assigned. */
-  #newest = 0
-  last = 0
-  /** The last sequence number written by a previous run. */
+  /** The last sequence number assigned, the last one on disk, and the last one that a previous run wrote. */
+  newest = 0
+  written = 0
   began = 0
   /** The last entry's timestamp. It never decreases, even if the clock does. */
-  #time = 0
+  time = 0
+  /** Set while writes fail. The log then takes no entries, and keeps the unwritten ones in memory for a retry. */
+  failure: MeshError | undefined
   readonly #timeline = new LogTimeline()
   /** The wall-clock ms of the timeline's last span. The monotonic clock is read only once in each. */
   #spanTime: number | undefined
   readonly #started: { wall: number; monotonic: number }
   #run: number | undefined
   readonly #history: { run: number; sequence: number }[] = []
-  /** The number of publications on each topic that wait in `confirm`. */
-  readonly #confirming = new Map<string, number>()
   /** Bytes awaiting a write. */
   #unwritten = 0
   #timer: Timer | undefined
-  #due = false
-  /** Set while there are readers, so that entries are written without delay. */
-  eager = false
+  #isClosed = false
 
   constructor(components: PublicationLogComponents) {
-    this.#c = components
-    this.logId = components.logId
-    this.#started = { wall: components.clock.now(), monotonic: components.clock.monotonic() }
-    this.#recent = new LogTail(components.limits.recent)
-    this.#retention = new Retention(components.limits.retention)
-    this.#inMemory = new MemoryCompactor({ ...components.limits.recent, age: components.limits.retention.age })
-    this.#recent.evictor = this.#inMemory
-  }
-
-  /** Returns the compactor, after it has evicted what has expired. */
-  #compactor(): Compactor {
-    const compactor = this.#onDisk ?? this.#inMemory
-    compactor.expire(this.#c.clock.now())
-    return compactor
-  }
-
-  get evicted(): EvictedTopics {
-    return this.#compactor().log.evicted
+    const { clock, limits, logId, cursors } = (this.#c = components)
+    this.logId = logId
+    this.#started = { wall: clock.now(), monotonic: clock.monotonic() }
+    this.#retention = new Retention(limits.retention)
+    this.bounds = { ...limits.retention, bytes: Math.min(limits.retention.bytes, MAX_MEMORY_BYTES) }
+    const inMemory = (this.#compactor = new MemoryCompactor(this.bounds, limits.recent, this.topics, cursors))
+    this.#recent = new LogTail(limits.recent, (block, bytes) =>
+      this.durable ? block.last <= this.written : inMemory.evict(block, bytes)
+    )
   }
 
   get durable(): boolean {
@@ -115,12 +102,15 @@ export class PublicationLog implements ReadableLog {
     return this.#history
   }
 
-  get newest(): number {
-    return this.#newest
+  /** The oldest retained entry, after those that are too old have been evicted. */
+  get first(): number {
+    this.#compactor.expire(this.#c.clock.now())
+    return this.#compactor.log.first
   }
 
-  get first(): number {
-    return this.#compactor().log.first
+  /** Only entries up to this one may have been evicted. */
+  get compactedThrough(): number {
+    return this.durable ? Math.min(this.#compactor.log.through, this.#recent.base) : this.#recent.base
   }
 
   /** Whether publishers must wait for the disk. */
@@ -128,10 +118,12 @@ export class PublicationLog implements ReadableLog {
     return this.#unwritten >= this.#c.limits.unwritten || this.#onDisk?.isBehind === true
   }
 
-  /** Opens or creates the log on disk. Rejects with `ERR_STORAGE`. */
-  async open(disk: Disk): Promise<void> {
-    const { clock, limits, report, logId, open: progressed } = this.#c
+  /** Opens or creates the log on disk. `identified` is awaited before the entries are read. Rejects with `ERR_STORAGE`. */
+  async open(disk: Disk, identified?: () => Promise<void>): Promise<void> {
+    const { limits, report, logId, cursors, open: progressed } = this.#c
     this.logId = await readLogId(disk, logId)
+    this.bounds = limits.retention
+    await identified?.()
     const files = new PackFiles(disk, report)
     try {
       let index = await files.readIndex()
@@ -141,11 +133,11 @@ export class PublicationLog implements ReadableLog {
         await files.removeIndex()
         index = undefined
       }
-      const retention = this.#retention
-      const compactor = new DiskCompactor({ clock, limits, owner: this, segments, retention, files, progressed })
-      await compactor.open(index, ({ topic, sequence }) => this.topics.note(topic, sequence))
+      const parts = { segments, files, progressed, cursors, retention: this.#retention, topics: this.topics }
+      const compactor = new DiskCompactor({ ...this.#c, ...parts, owner: this })
+      await compactor.open(index)
       if (index !== undefined) this.#restoreHistory(index)
-      this.#onDisk = compactor
+      this.#compactor = this.#onDisk = compactor
       compactor.trim()
     } catch (cause) {
       throw storageError('the publication log cannot be opened', cause)
@@ -161,7 +153,7 @@ export class PublicationLog implements ReadableLog {
   }
 
   async #openSegments(disk: Disk, compactedThrough = 0): Promise<SegmentLog> {
-    const { limits, report } = this.#c
+    const { limits, report, cursors } = this.#c
     const defining = new DefiningRecords()
     const log = await openLog(disk, {
       // Trimming drops whole segments, so small ones keep disk use close to the limit.
@@ -172,168 +164,116 @@ export class PublicationLog implements ReadableLog {
         const { time, run = 0 } = record
         const topic = defining.of(record)?.topic
         if (topic === undefined) return
-        if (this.last <= compactedThrough && index > compactedThrough) this.#retention.seal()
-        // Entries that were deleted or damaged may have had any topic.
-        if (index > this.last + 1) this.topics.unknownThrough = index - 1
-        this.topics.note(topic, index)
-        this.#time = Math.max(time, this.#time)
+        if (this.newest <= compactedThrough && index > compactedThrough) this.#retention.seal()
+        // Damaged entries may have had any topic.
+        if (index > Math.max(this.newest, compactedThrough) + 1) this.topics.evictUnknown(index - 1)
+        this.time = Math.max(time, this.time)
         this.#advance(run, index)
-        this.#retention.add(index, this.#time, topic, HEADER_BYTES + payload.length)
+        this.#retention.add(index, this.time, topic, HEADER_BYTES + payload.length)
+        if (index <= compactedThrough) return
+        this.topics.add(topic, index, weightOf(HEADER_BYTES + payload.length, this.bounds))
+        cursors.weigh(topic, index, HEADER_BYTES + payload.length)
       },
-      onWritten: (_segment, _base, last) => this.#written(last),
-      onFailed: (last) => this.#lost(last)
+      onWritten: (_segment, _base, last) => this.#onWritten(last),
+      onFailed: (_last, error) => this.#onFailed(error)
     })
     this.#disk = log
     this.#records = new RecordWriter(log)
-    if (log.last > this.last) this.topics.unknownThrough = log.last
-    this.#newest = this.last = this.began = this.#recent.base = log.last
-    this.#recent.evictor = undefined
+    if (log.last > Math.max(this.newest, compactedThrough)) this.topics.evictUnknown(log.last)
+    this.newest = this.written = this.began = this.#recent.base = log.last
     return log
   }
 
-  /** Makes a run's entries readable up to `sequence`. */
   #advance(run: number, sequence: number): void {
-    if (sequence <= this.last) return
-    this.last = sequence
+    this.newest = sequence
     const mark = this.#history.at(-1)
     if (mark?.run === run) mark.sequence = sequence
     else this.#history.push({ run, sequence })
   }
 
-  /** Returns the entry's sequence number. With a `head`, `bytes` are the rest of the message. */
+  /** Returns the entry's sequence number. With a `head`, `bytes` are the rest of the message. Requires no `failure`. */
   append(topic: string, bytes: Uint8Array, head?: Head): number {
-    const now = Math.floor(this.#c.clock.now())
-    const time = (this.#time = Math.max(this.#time, now))
-    const sequence = ++this.#newest
+    const { clock, limits } = this.#c
+    const now = Math.floor(clock.now())
+    const time = (this.time = Math.max(this.time, now))
+    const sequence = this.newest + 1
     if (now !== this.#spanTime) {
       this.#spanTime = now
-      this.#timeline.add(sequence, this.#c.clock.monotonic() + 1)
+      this.#timeline.add(sequence, clock.monotonic() + 1)
     }
     const run = (this.#run ??= this.#c.newRun())
+    const size = joinedLength(head, bytes)
+    const stored = this.#records?.append(time, run, topic, bytes, head)
+    this.#advance(run, sequence)
+    this.topics.add(topic, sequence, weightOf(stored ?? size, this.bounds))
     this.#recent.push(sequence, time, topic, bytes, head)
-    this.topics.note(topic, sequence)
-    if (this.#records === undefined) {
-      this.#advance(run, sequence)
-      if (this.eager) this.#schedule()
-      return sequence
-    }
-    const size = this.#records.append(time, run, topic, bytes, head)
-    this.#unwritten += joinedLength(head, bytes) + RECORD_OVERHEAD_BYTES
-    this.#retention.add(sequence, time, topic, size)
-    if (this.eager || this.#unwritten >= this.#c.limits.group) this.#schedule()
-    else this.#timer ??= this.#c.clock.after(this.#c.limits.writeDelay, () => this.#write())
+    if (stored === undefined) return sequence
+    this.#retention.add(sequence, time, topic, stored)
+    this.#unwritten += size + RECORD_OVERHEAD_BYTES
+    if (this.full) this.#write()
+    else this.#timer ??= clock.after(limits.writeDelay, this.#write)
     return sequence
   }
 
-  /** Batches the writes and reader notifications of one event-loop iteration. */
-  #schedule(): void {
-    if (this.#due) return
-    this.#due = true
-    this.#c.clock.endOfIteration(() => {
-      this.#due = false
-      if (this.#disk === undefined) this.#c.grown()
-      else this.#write()
-    })
-  }
-
-  #write(): void {
+  readonly #write = (): void => {
     this.#timer?.cancel()
     this.#timer = undefined
-    // Failures are reported through `synced` and `failed`.
-    this.#disk!.sync().catch(() => {})
+    // Failures are reported through `failure`.
+    this.synced().catch(() => {})
   }
 
   /** Resolves once all appended entries are on disk. Rejects with `ERR_STORAGE`. */
   async synced(): Promise<void> {
-    await this.#disk?.sync()
+    if (this.#disk === undefined) return
+    // A failed write has discarded its records.
+    for (const { time, topic, bytes, head } of this.#recent.above(this.#disk.last, Number.POSITIVE_INFINITY))
+      this.#records!.append(time, this.#run!, topic, bytes, head)
+    await this.#disk.sync()
   }
 
-  /** Like `synced`, for a publication whose caller is told of a failure. Its readers then are not. */
-  async confirm(topic: string): Promise<void> {
-    const count = (change: number): void => {
-      const waiting = (this.#confirming.get(topic) ?? 0) + change
-      if (waiting === 0) this.#confirming.delete(topic)
-      else this.#confirming.set(topic, waiting)
-    }
-    count(1)
-    try {
-      await this.#disk?.sync()
-    } finally {
-      count(-1)
-    }
-  }
-
-  #written(last: number): void {
-    this.#advance(this.#run!, last)
-    if (last === this.#newest) this.#unwritten = 0
-    else this.#unwritten = this.#recent.sizeAbove(last, RECORD_OVERHEAD_BYTES)
-    this.#c.grown()
+  #onWritten(last: number): void {
+    this.written = last
+    this.#unwritten = last === this.newest ? 0 : this.#recent.sizeAbove(last, RECORD_OVERHEAD_BYTES)
+    this.failure = undefined
     this.#onDisk?.trim()
     this.#c.open()
   }
 
-  #lost(last: number): void {
-    const lost = this.#recent.between(Math.max(last, this.#recent.base), this.#newest, Number.POSITIVE_INFINITY)
-    const unreported = new Map<string, number>()
-    for (const { topic } of lost)
-      unreported.set(topic, (unreported.get(topic) ?? -(this.#confirming.get(topic) ?? 0)) + 1)
-    this.#c.failed(this.#newest - last, new Map(unreported.entries().filter(([, count]) => count > 0)))
-    this.#newest = last
-    this.#unwritten = 0
-    this.#recent.truncate(last)
-    this.#timeline.truncate(last)
-    this.#spanTime = undefined
-    this.#retention.truncate(last)
+  #onFailed(error: MeshError): void {
+    if (this.failure === undefined) this.#c.failed(this.newest - this.written)
+    this.failure = error
+    this.#timer?.cancel()
+    if (!this.#isClosed) this.#timer = this.#c.clock.after(RETRY_MS, this.#write)
     this.#onDisk?.trim()
     this.#c.open()
   }
 
-  end(): number | Promise<number> {
-    const newest = this.#newest
-    if (this.last === newest) return newest
-    // After a failed write, the lost numbers are reused.
-    const reached = () => Math.min(newest, this.last)
-    return this.synced().then(reached, reached)
+  /** Frees the memory that cursors have given up. */
+  trim(): void {
+    this.#recent.trim()
   }
 
+  /** Locates a monotonic time in the log. It may be too early, but is never too late. */
   cutAt(time: number): LogCut {
     const { wall, monotonic } = this.#started
-    if (time > monotonic) return cutAfter(this.#timeline.before(time) ?? this.#newest)
+    if (time > monotonic) return cutAfter(this.#timeline.before(time) ?? this.newest)
     return { after: 0, time: Math.floor(wall - (monotonic - time)), timedThrough: this.began }
   }
 
+  /** Returns a sequence number below all entries published at or after `time` (wall-clock ms). */
   before(time: number): number {
-    const { log } = this.#compactor()
+    const { log } = this.#compactor
     return log.before(time) ?? Math.max(log.through, this.#retention.before(time))
   }
 
-  /**
-   * Returns the entries in memory above `after`, unless none can match the pattern. `evictedTopic` is set if such
-   * entries may have matched and are no longer in memory.
-   */
-  recentSince(pattern: string, after: number): { entries: LogEntry[]; evictedTopic?: string | undefined } {
-    if (!this.topics.mayMatch(pattern, after, this.#newest)) return { entries: [] }
-    const { base } = this.#recent
-    const entries = this.#recent.between(Math.max(after, base), this.#newest, Number.POSITIVE_INFINITY)
-    if (this.durable) return { entries, evictedTopic: this.topics.find(pattern, after, base) }
-    const lost = this.evicted.of(pattern)
-    const older = this.#inMemory.log.packs
-      .flatMap((pack) => this.#inMemory.read(pack))
-      .filter(({ sequence, topic }) => sequence > after && matches(pattern, topic))
-    const evictedTopic = lost.through > after ? lost.topic : undefined
-    return { entries: [...older.map(logEntryOf), ...entries], evictedTopic }
-  }
-
-  scan(after: number, pattern = '>'): LogScan {
-    const compactor = this.#compactor()
-    return new CompactedScan(compactor, pattern, after, this.#recent, (at) => {
-      const recent = new TailScan(this, this.#recent, at)
-      return this.#disk === undefined ? recent : new DiskScan(compactor.log, this.#recent, this.#disk, recent)
-    })
+  scan(): LogScan {
+    return new LogScan(this.#compactor, this.#recent, this.#disk)
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     this.#timer?.cancel()
+    if (this.failure !== undefined) await this.synced().catch(() => {})
     await this.#onDisk?.close()
     await this.#disk?.close()
   }

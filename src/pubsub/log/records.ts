@@ -8,7 +8,6 @@ import { HEADER_BYTES } from '../../storage/log/record.ts'
 import { scan } from '../../storage/log/scan.ts'
 import type { SegmentLog } from '../../storage/log/segment-log.ts'
 import type { EntryFilter, PackEntry } from './core/compacted-log.ts'
-import type { Span } from './core/retention.ts'
 
 /**
  * Sharing starts once a write holds this many records. A node that publishes more slowly gains little from it, and
@@ -117,16 +116,12 @@ export class DefiningRecords {
   }
 }
 
-/**
- * The intact entries in `(after, to]` that pass the filter. With `spans`, which must list every entry of their topics,
- * other records are neither checked nor decoded. No segment may be dropped meanwhile.
- */
+/** The intact entries in `(after, to]` that pass the filter. No segment may be dropped meanwhile. */
 export async function selectEntries(
   disk: SegmentLog,
   after: number,
   to: number,
-  keeps: EntryFilter,
-  spans: readonly Omit<Span, 'topic'>[] = [{ first: after + 1, last: to }]
+  keeps: EntryFilter
 ): Promise<PackEntry[]> {
   const kept: PackEntry[] = []
   const defining = new DefiningRecords()
@@ -151,15 +146,12 @@ export async function selectEntries(
   }
   // Earlier records may define the heads.
   const from = after + 1 - MAX_RECORD_DISTANCE
-  const wanted = new Uint8Array(to - from + 1).fill(1, 0, MAX_RECORD_DISTANCE)
-  for (const { first, last } of spans) wanted.fill(1, first - from, last - from + 1)
   const segments = [...disk.segments]
   for (const [i, segment] of segments.entries()) {
     const last = Math.min(to, (segments[i + 1]?.first ?? Number.POSITIVE_INFINITY) - 1)
     if (last <= after || last < segment.first) continue
-    const skips = (index: number): boolean => !wanted[index - from] && index !== last
-    for await (const records of scan(segment.file, segment.before(from), () => {}, segment.end, skips)) {
-      for (const { index, payload } of records) if (wanted[index - from] && index <= last) visit(index, payload)
+    for await (const records of scan(segment.file, segment.before(from), () => {}, segment.end)) {
+      for (const { index, payload } of records) if (index >= from && index <= last) visit(index, payload)
       if (records.at(-1)!.index >= last) break
     }
   }

@@ -1,125 +1,109 @@
-/** Sequential scans of a publication log, in memory and on disk. */
+/** Reads a publication log in order: its packs, then its segments, then its tail in memory. */
 
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import type { SegmentLog } from '../../storage/log/segment-log.ts'
-import type { LogTail } from './core/log-tail.ts'
+import type { CompactedLog, Pack, PackEntry } from './core/compacted-log.ts'
+import type { LogTail, SplitEntry } from './core/log-tail.ts'
 import { readEntries } from './records.ts'
-import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
-/** Scans the in-memory tail, skipping entries that have been evicted. */
-export class TailScan implements LogScan {
-  readonly #log: Pick<ReadableLog, 'last'>
-  readonly #recent: LogTail
-  at: number
-
-  constructor(log: Pick<ReadableLog, 'last'>, recent: LogTail, after: number) {
-    this.#log = log
-    this.#recent = recent
-    this.at = after
-  }
-
-  next(bytes: number): Chunk {
-    const after = Math.max(this.at, this.#recent.base)
-    const { last } = this.#log
-    const entries = this.#recent.between(after, last, bytes)
-    // Unless the byte limit was reached, the chunk covers the rest of the log.
-    const more = entries.reduce((total, entry) => total + entry.bytes.length, 0) >= bytes
-    const to = Math.max(after, more ? entries.at(-1)!.sequence : last)
-    this.at = to
-    return { after, to, entries }
-  }
-
-  close(): void {}
+/** The retained entries in `(after, to]`. If `after` is above the position that was asked for, the rest is damaged. */
+export interface Chunk {
+  readonly after: number
+  readonly to: number
+  readonly entries: readonly SplitEntry[]
 }
 
-/**
- * Scans the disk until it reaches the in-memory tail. It keeps a file open between chunks, which delays freeing a
- * dropped segment.
- */
-export class DiskScan implements LogScan {
-  readonly #compacted: { readonly through: number }
-  readonly #recent: LogTail
-  readonly #disk: SegmentLog
-  readonly #memory: TailScan
+/** Holds the compacted part of this node's log, in memory or on disk. */
+export interface Compactor {
+  readonly log: CompactedLog
+  /** Resolves with no entries if the pack is damaged, and with undefined if it was replaced meanwhile. */
+  read(pack: Pack): readonly PackEntry[] | Promise<readonly PackEntry[] | undefined>
+  /** Evicts the entries that are too old at this wall-clock time. */
+  expire(now: number): void
+}
+
+/** About the size of one link write. */
+const CHUNK_BYTES = 65_536
+
+/** It keeps a file open between consecutive chunks, which delays freeing a dropped segment. */
+export class LogScan {
+  readonly #compactor: Compactor
+  readonly #tail: LogTail
+  readonly #disk: SegmentLog | undefined
   #records: AsyncGenerator<LogEntry> | undefined
-  /** An entry after a gap, saved for the next chunk. */
-  #ahead: LogEntry | undefined
-  #closed = false
+  /** The entry that `#records` yielded last. */
+  #at = 0
 
-  constructor(compacted: { readonly through: number }, recent: LogTail, disk: SegmentLog, memory: TailScan) {
-    this.#compacted = compacted
-    this.#recent = recent
+  constructor(compactor: Compactor, tail: LogTail, disk: SegmentLog | undefined) {
+    this.#compactor = compactor
+    this.#tail = tail
     this.#disk = disk
-    this.#memory = memory
   }
 
-  next(bytes: number): Chunk | Promise<Chunk> {
-    if (this.#memory.at < this.#recent.base) return this.#read(bytes)
-    this.#release()
-    return this.#memory.next(bytes)
+  /** `after` must be below the newest entry. Calls must not overlap. Rejects with `ERR_STORAGE`. */
+  read(after: number): Chunk | Promise<Chunk> {
+    const { through } = this.#compactor.log
+    const { base } = this.#tail
+    if (after !== this.#at || after < through || after >= base) this.close()
+    // The tail may still hold entries that a small log on disk has evicted.
+    if (after < Math.min(through, base)) return this.#readPack(after)
+    if (after < base) return this.#readDisk(after)
+    const entries = this.#tail.above(after, CHUNK_BYTES)
+    return { after, to: entries.at(-1)!.sequence, entries }
   }
 
-  close(): void {
-    this.#closed = true
-    this.#release()
+  #readPack(after: number): Chunk | Promise<Chunk> {
+    const { packs, through } = this.#compactor.log
+    const pack = packs.find(({ last }) => last > after)
+    if (pack === undefined) return { after, to: Math.min(through, this.#tail.base), entries: [] }
+    const chunkOf = (all: readonly PackEntry[] | undefined): Chunk | Promise<Chunk> => {
+      if (all === undefined) return this.read(after)
+      if (all.length === 0) return { after: pack.last, to: pack.last, entries: [] }
+      const to = Math.min(pack.last, this.#tail.base)
+      return { after, to, entries: all.filter(({ sequence }) => sequence > after && sequence <= to).map(joined) }
+    }
+    const entries = this.#compactor.read(pack)
+    return entries instanceof Promise ? entries.then(chunkOf) : chunkOf(entries)
   }
 
-  #release(): void {
-    void this.#records?.return(undefined)
-    this.#records = undefined
-    this.#ahead = undefined
-  }
-
-  async #read(bytes: number): Promise<Chunk> {
-    const after = this.#memory.at
+  async #readDisk(after: number): Promise<Chunk> {
+    const { base } = this.#tail
+    const isFresh = this.#records === undefined
+    const records = (this.#records ??= readEntries(this.#disk!, after + 1))
     const entries: LogEntry[] = []
-    let size = 0
-    let to = after
+    let damagedThrough = base
     try {
-      while (size < bytes) {
-        const entry = this.#ahead ?? (await this.#entry(to))
-        this.#ahead = undefined
-        // End the chunk at damage. The start of the next chunk reveals the gap.
-        if (entry === undefined || (entry.sequence > to + 1 && entries.length > 0)) {
-          this.#ahead = entry
+      for (let size = 0; size < CHUNK_BYTES; size += entries.at(-1)!.bytes.length) {
+        const { done, value } = await records.next()
+        if (done || value.sequence > after + entries.length + 1) {
+          damagedThrough = done ? base : value.sequence - 1
+          this.close()
           break
         }
-        if (entry.sequence > to + 1) {
-          this.#ahead = entry
-          return this.#skip(entry.sequence - 1)
-        }
-        entries.push(entry)
-        size += entry.bytes.length
-        to = entry.sequence
+        entries.push(value)
       }
-      if (entries.length === 0) return this.#skip(this.#recent.base)
     } catch (error) {
-      this.#records = undefined
-      this.#ahead = undefined
+      this.close()
       // A read error is expected if retention dropped the segment meanwhile.
-      if (this.#compacted.through <= to && entries.length === 0) throw error
+      if (this.#compactor.log.through <= after) throw error
     }
-    this.#memory.at = to
-    return { after, to, entries }
+    this.#at = after + entries.length
+    if (entries.length > 0) return { after, to: this.#at, entries }
+    // An older iterator misses later appends, and deleted entries may have moved to a pack.
+    if (!isFresh || this.#compactor.log.through > after) return this.read(after)
+    return { after: damagedThrough, to: damagedThrough, entries }
   }
 
-  #skip(to: number): Chunk {
-    this.#memory.at = to
-    return { after: to, to, entries: [] }
+  /** Releases any open file. */
+  close(): void {
+    void this.#records?.return(undefined).catch(() => {})
+    this.#records = undefined
   }
+}
 
-  /** Returns the next entry above `after`, or undefined at the end of the files. */
-  async #entry(after: number): Promise<LogEntry | undefined> {
-    for (const begun of [this.#records !== undefined, false]) {
-      // An iterator opened now would never be closed.
-      if (this.#closed) return undefined
-      this.#records ??= readEntries(this.#disk, after + 1)
-      const { done, value } = await this.#records.next()
-      if (!done) return value
-      this.#records = undefined
-      // An older iterator misses later appends, so retry once with a new one.
-      if (!begun) break
-    }
-    return undefined
-  }
+function joined({ sequence, time, topic, head, rest }: PackEntry): LogEntry {
+  const bytes = new Uint8Array((head?.length ?? 0) + rest.length)
+  if (head !== undefined) bytes.set(head)
+  bytes.set(rest, bytes.length - rest.length)
+  return { sequence, time, topic, bytes }
 }

@@ -10,7 +10,7 @@ import { type AnnouncedVacancy, fittingVacancies, readVacancies } from '../core/
 import type { WayContext } from '../way.ts'
 import type { MembersOf } from './queue-losses.ts'
 
-type Lost = (notice: Omit<Missed, 'reader'>) => void
+type Lost = (notice: Missed) => void
 
 /** Sets or deletes a membership entry in the format of vacancies. Returns false if this node's entries are at their limit. */
 export function announce(membership: Membership, key: string, vacancies: AnnouncedVacancy[]): boolean {
@@ -26,9 +26,9 @@ export function announce(membership: Membership, key: string, vacancies: Announc
 }
 
 /**
- * A publisher announces its lasting backlogs, in the format of vacancies. If it then dies, the node with the lowest
- * peer ID among the group's members reports the loss. Without a member, the lowest in the view keeps the loss for the
- * next one.
+ * A publisher announces its lasting backlogs in the format of vacancies, with 1 for a log on disk. If it dies, the node
+ * with the lowest peer ID among the group's members reports the loss, unless the publisher restarts with that log.
+ * Without a member, the lowest peer in the view keeps the loss for the next member.
  */
 export class BacklogWitness {
   readonly #membership: Membership
@@ -49,21 +49,22 @@ export class BacklogWitness {
       const { member } = event
       if (event.kind === 'member-up') this.#up(member)
       if (event.kind !== 'member-down' || !member.entries.has(BACKLOGS_KEY)) return
-      if (event.reason === 'replaced') this.#report(member)
-      if (event.reason !== 'dead') return
-      // Until then, it may turn out to have been cut off.
+      if (event.reason === 'replaced') this.#report(member, true)
+      const isStored = readVacancies(member.entries.get(BACKLOGS_KEY)?.value).some(([, , stored]) => stored)
+      if (event.reason !== 'dead' && !(event.reason === 'left' && isStored)) return
+      // Until then, it may restart, or turn out to have been cut off.
       const timer = clock.after(limits.retention, () => this.#expired(member))
       this.#dead.set(member.record.peer, { member, timer })
     })
   }
 
   /** Takes one topic of each current backlog, by queue. Those that the previous call also had are announced. */
-  check(backlogs: Map<string, string>): void {
+  check(backlogs: Map<string, string>, isStored = false): void {
     const lasting = [...backlogs].filter(([queue]) => this.#previous.has(queue))
     this.#previous = backlogs
     const queues = lasting.map(([queue]) => queue).join('\n')
     if (queues === this.#announced) return
-    const listed = lasting.map(([queue, topic]): AnnouncedVacancy => [queue, topic, 0])
+    const listed = lasting.map(([queue, topic]): AnnouncedVacancy => [queue, topic, Number(isStored)])
     // After a failure, the next check tries again.
     if (announce(this.#membership, BACKLOGS_KEY, listed)) this.#announced = queues
   }
@@ -73,28 +74,30 @@ export class BacklogWitness {
     if (dead === undefined) return
     dead.timer.cancel()
     this.#dead.delete(peer)
-    if (incarnation !== dead.member.record.incarnation) this.#report(dead.member)
+    if (incarnation !== dead.member.record.incarnation) this.#report(dead.member, true)
   }
 
   #expired(member: Member): void {
     this.#dead.delete(member.record.peer)
-    this.#report(member)
+    this.#report(member, false)
   }
 
-  #report({ record: { peer: publisher }, entries }: Member): void {
+  #report({ record: { peer: publisher }, entries }: Member, hasRestarted: boolean): void {
     const membership = this.#membership
     const self = membership.self.peer
-    for (const [queue, topic] of readVacancies(entries.get(BACKLOGS_KEY)?.value)) {
+    for (const [queue, topic, isStored] of readVacancies(entries.get(BACKLOGS_KEY)?.value)) {
+      if (isStored && hasRestarted) continue
       const hosts = this.#members(queue, topic).map(({ peer }) => peer)
       const all = hosts.length > 0 ? hosts : [self, ...Array.from(membership.members(), ({ record }) => record.peer)]
       const [lowest] = all.filter((peer) => peer !== publisher).sort()
-      if (lowest === self) this.#lost({ queue, publisher, reason: 'publisher-gone', messages: 0, topics: [[topic, 0]] })
+      if (lowest === self) this.#lost({ queue, publisher, reason: 'publisher-gone', messages: 0, topics: [topic] })
     }
   }
 
-  stop(): void {
+  /** The backlogs that stay on disk remain announced, in case this node never returns. */
+  stop(isStored: boolean): void {
     this.#unsubscribe()
-    this.check(new Map())
+    if (!isStored) this.check(new Map())
     for (const { timer } of this.#dead.values()) timer.cancel()
   }
 }

@@ -6,7 +6,7 @@ import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { WayContext } from '../way.ts'
 
 /**
- * The link does not prove an orphan's publisher. As with the replicas of a log, a node trusts a peer that may read the
+ * The link does not prove an orphan's publisher. A node trusts a peer that may read the
  * topic if it has seen the publisher end. For a publisher that it does not know, the peer must also be allowed to publish.
  */
 export class OrphanPolicy {

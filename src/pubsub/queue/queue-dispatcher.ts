@@ -5,8 +5,8 @@ import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../pro
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { isLongPath } from '../../base/core/flow/adaptive-window.ts'
-import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Transfer } from '../../links/progress.ts'
 import type { Link } from '../../links/types.ts'
@@ -19,14 +19,17 @@ import type { QueueInterest } from '../core/interest.ts'
 import type { QueueDropReason, QueueGroupStatus, Settled } from '../core/queue-types.ts'
 import type { AnnouncedVacancy } from '../core/queue-vacancies.ts'
 import type { AbsentBacklog } from '../core/route.ts'
+import type { Cursor } from '../cursor/core/cursor.ts'
+import type { StoredCursor } from '../cursor/cursor-records.ts'
+import type { Cursors } from '../cursor/cursors.ts'
 import { VACANCIES_KEY } from '../interest/interest-view.ts'
 import type { WayContext, WaySender } from '../way.ts'
 import { announce, BacklogWitness } from './backlog-witness.ts'
+import type { QueueMember } from './core/member-pools.ts'
 import type { WorkItem } from './core/queue-backlog.ts'
-import { memberKey, QueueGroup, type QueueMember } from './core/queue-group.ts'
-import { OrderedAssignment } from './ordered-assignment.ts'
+import { memberKey, QueueGroup } from './core/queue-group.ts'
 import { OrphanPolicy } from './orphan-policy.ts'
-import { QueueCatchUp, type RecentPublications } from './queue-catch-up.ts'
+import { QueueCursor, type QueueCursorPorts } from './queue-cursor.ts'
 import { addLetter } from './queue-letters.ts'
 import { QueueLosses } from './queue-losses.ts'
 
@@ -37,33 +40,63 @@ export interface LocalMembers {
   notify(notice: Missed): boolean
 }
 
+/** One queue group. While it is idle, `at` is the end of its first vacancy. */
+interface Queue extends Due {
+  readonly name: string
+  readonly group: QueueGroup
+  readonly cursor: QueueCursor
+  /** Whether it has had a durable member. */
+  isDurable: boolean
+  /** Its announced members, and those on other nodes. */
+  readonly members: Set<QueueInterest>
+  readonly remoteMembers: Set<QueueInterest>
+}
+
+/** The groups that want a topic, those that count as subscriptions, and whether one has a matching remote member. */
+interface QueueRoute {
+  readonly queues: readonly Queue[]
+  readonly counted: readonly Queue[]
+  readonly hasRemote: boolean
+}
+
 const TICK_MS = 500
 /** ms for which a stopping publisher lets members pull before it splits the rest among them. */
 const HANDOVER_DELAY_MS = 1_000
 /** Bounds the groups that other nodes' reports of vacancies can create. */
 const MAX_GROUPS = 4_096
-const NO_GROUPS: readonly QueueGroup[] = []
+/** No more fit into a membership entry. */
+const MAX_ANNOUNCED = 256
+const NO_ROUTE: QueueRoute = { queues: [], counted: [], hasRemote: false }
 
 /** Publisher side of queue groups: tracks the announced members and drives one `QueueGroup` for each name. */
 export class QueueDispatcher implements WaySender<string> {
   readonly name = 'queue'
-  readonly blockTimeout: number
   readonly orphans: OrphanPolicy
-  /** The number of orphans taken over so far. */
+  /** Counts the work taken over from other processes: orphans and stored backlogs. A stop must hand it over too. */
   inherited = 0
   readonly #c: WayContext
-  readonly #catchUp: QueueCatchUp
+  readonly #log: Cursors
+  /** For each forgotten group, the end of this node's log at that time. Earlier publications were in its backlog. */
+  readonly #servedThrough = new BoundedMap<string, number>(MAX_GROUPS)
+  /** When each recent deletion of a position was seen, by pattern and queue. Other nodes may still announce its vacancy. */
+  readonly #deletedAt = new BoundedMap<string, number>(MAX_GROUPS)
   readonly #local: LocalMembers
   readonly #witness: BacklogWitness
-  readonly #groups = new Map<string, QueueGroup>()
+  readonly #queues = new Map<string, Queue>()
+  /** The groups that the next dispatch visits, those that the next tick visits, and those that wait for a link. */
+  readonly #changed = new Set<Queue>()
+  readonly #active = new Set<Queue>()
+  readonly #congested = new Set<Queue>()
+  /** The groups that collect for a pattern without a member, and those that need no tick before a vacancy ends. */
+  readonly #vacant = new Set<Queue>()
+  readonly #idle = new DeadlineHeap<Queue>()
   /** Announced members by peer and entry key. */
   readonly #entries = new Map<string, Map<string, QueueInterest>>()
-  /** By member key. A departed member stays until the next ticks, for its last report. */
-  readonly #groupOf = new Map<string, QueueGroup>()
-  readonly #routes: TopicCache<readonly QueueGroup[]>
+  /** By peer and member. A departed member stays while its group expects its last report. */
+  readonly #queueOf = new Map<string, Map<number, Queue>>()
+  readonly #routes: TopicCache<QueueRoute>
   /** The oldest assignment that each link may still be delivering. */
   readonly #transfers = new WeakMap<Link, Transfer>()
-  readonly #changed = new Set<QueueGroup>()
   /** The incarnations of the peers that were declared dead. */
   readonly #lostPeers = new BoundedMap<string, number>(MAX_TRACKED_PEERS)
   /** The drops since the last dispatch, by reason and queue. */
@@ -74,7 +107,7 @@ export class QueueDispatcher implements WaySender<string> {
   #vacanciesChanged = false
   #isAnnouncing = false
   #generation = 0
-  /** The generation in which members were last sought for the losses. It changes at least once per tick. */
+  /** The generation in which members were last sought for the losses. */
   #checkedLosses = 0
   #serial = 0
   #session: number | undefined
@@ -84,21 +117,16 @@ export class QueueDispatcher implements WaySender<string> {
   #handoverAt: number | undefined
   #stopped = false
   #lostByClosing = 0
+  #unstoredLetters = 0
+  /** A publication that is not in the log waits for room in a backlog. */
+  #isBlocking = false
 
-  constructor(context: WayContext, log: RecentPublications, local: LocalMembers) {
+  constructor(context: WayContext, log: Cursors, local: LocalMembers) {
     const { self, limits, sendMissed } = (this.#c = context)
     const members = this.members.bind(this)
-    this.#catchUp = new QueueCatchUp(context, log, {
-      found: (queue, entries) => {
-        const group = this.#touch(this.#group(queue))
-        if (entries.length > 0) group.prepend(entries, context.clock.monotonic())
-      },
-      lost: (queue, topic, reason) => this.lost({ queue, publisher: self, reason, messages: 0, topics: [[topic, 0]] })
-    })
+    this.#log = log
     this.#local = local
     this.orphans = new OrphanPolicy(context)
-    // The members of a group may never read its backlog.
-    this.blockTimeout = limits.queue.retention
     this.#routes = new TopicCache(limits.topics)
     this.#losses = new QueueLosses(self, members, (peer, notice) =>
       peer === self ? local.notify(notice) : sendMissed(peer, notice)
@@ -106,42 +134,71 @@ export class QueueDispatcher implements WaySender<string> {
     this.#witness = new BacklogWitness(context, members, (notice) => this.lost(notice, 'elsewhere'))
   }
 
+  /** Continues the groups that an earlier process has stored. They wait for their members as after a deployment. */
+  open(): void {
+    const { clock, limits } = this.#c
+    for (const stored of this.#log.storedQueues) {
+      const [, { owner, patterns, idle }] = stored
+      const queue = this.#touch(this.#queue(owner.queue!, stored))
+      const now = clock.monotonic()
+      queue.isDurable = owner.kind === 'replicated'
+      const until = now + Math.max(limits.queue.retention, queue.isDurable ? limits.log.retention.age - idle : 0)
+      for (const pattern of patterns) queue.group.collect(pattern, { until, isFirstHand: true }, now)
+      queue.cursor.save()
+      this.inherited += queue.cursor.unread
+    }
+    this.#log.storedQueues.clear()
+  }
+
+  /** Ends the group's wait for a member with the pattern, which drops the publications that no other member matches. */
+  delete(peer: string, name: string, pattern: string): boolean {
+    const { self, clock, admission } = this.#c
+    const queue = this.#queues.get(name)
+    const isAllowed = peer === self || admission.mayRead(peer, pattern) || admission.allows('admin', peer, self)
+    if (isAllowed) this.#deletedAt.touch(`${pattern} ${name}`, clock.monotonic())
+    return queue !== undefined && isAllowed && this.#touch(queue).group.endVacancy(pattern, clock.monotonic())
+  }
+
   /** Records the member that a peer announces under `key`; undefined withdraws it. */
   set(peer: string, key: string, interest: QueueInterest | undefined, failed = false): void {
+    const { self, clock, view } = this.#c
     const entries = this.#entries.get(peer) ?? new Map<string, QueueInterest>()
     const before = entries.get(key)
-    if (before?.member === interest?.member) return
-    const now = this.#c.clock.monotonic()
-    this.#reroute()
+    // A group that was created after the stop would overwrite its stored cursor.
+    if (before?.member === interest?.member || this.#stopped) return
+    const now = clock.monotonic()
     if (before !== undefined) {
+      const queue = this.#queues.get(before.queue)
       entries.delete(key)
-      this.#catchUp.left(before.queue)
-      this.#touch(this.#group(before.queue)).leave(
-        memberKey(peer, before.member),
-        failed,
-        now,
-        failed && this.#c.view.isAbsent(peer)
-      )
+      if (queue !== undefined) {
+        queue.members.delete(before)
+        queue.remoteMembers.delete(before)
+        this.#touch(queue).group.leave(memberKey(peer, before.member), failed, now, failed && view.isAbsent(peer))
+        if (queue.members.size === 0) queue.cursor.vacated()
+      }
     }
-    if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
-      const group = this.#touch(this.#group(interest.queue))
+    if (interest !== undefined) {
+      const queue = this.#touch(this.#queue(interest.queue))
       entries.set(key, interest)
-      const { wanted } = group
-      group.join({ ...interest, peer }, now)
-      this.#catchUp.joined(group, wanted, peer, interest)
-      this.#groupOf.set(memberKey(peer, interest.member), group)
+      this.#deletedAt.delete(`${interest.pattern} ${interest.queue}`)
+      queue.members.add(interest)
+      if (peer !== self) queue.remoteMembers.add(interest)
+      queue.isDurable ||= interest.isDurable === true
+      queue.group.join({ ...interest, peer }, now)
+      queue.cursor.joined(peer, interest)
+      this.#queueOf.set(peer, (this.#queueOf.get(peer) ?? new Map()).set(interest.member, queue))
     }
     if (entries.size > 0) this.#entries.set(peer, entries)
     else this.#entries.delete(peer)
   }
 
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
-  lost(notice: Omit<Missed, 'reader'>, where: 'here' | 'elsewhere' = 'here'): void {
+  lost(notice: Missed, where: 'here' | 'elsewhere' = 'here'): void {
     if (where === 'here' && notice.reason === 'closed') this.#lostByClosing += notice.messages
     this.#losses.add(notice, this.#c.clock.monotonic())
     this.#checkedLosses = -1
-    const group = this.#groups.get(notice.queue)
-    if (group !== undefined) this.#touch(group)
+    const queue = this.#queues.get(notice.queue)
+    if (queue !== undefined) this.#touch(queue)
   }
 
   /** Call before `set` for the peer's entries. */
@@ -149,21 +206,18 @@ export class QueueDispatcher implements WaySender<string> {
     const hasSurvived = this.#lostPeers.get(peer) === incarnation
     this.#lostPeers.delete(peer)
     if (!hasSurvived) return
-    for (const group of this.#groups.values()) this.#touch(group).reconnected(peer, this.#c.clock.monotonic())
+    for (const queue of this.#active) this.#touch(queue).group.reconnected(peer, this.#c.clock.monotonic())
   }
 
   /** Records a vacancy that another node announces. */
-  vacate(peer: string, [queue, pattern, ends]: AnnouncedVacancy): void {
-    const { clock, peerClocks } = this.#c
-    if (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS) return
-    const collect = (end: number | undefined): boolean => {
-      this.#reroute()
-      const group = this.#touch(this.#group(queue))
-      const { wanted } = group
-      const isNews = group.vacate(pattern, end, clock.monotonic())
-      if (isNews) this.#catchUp.vacated(queue, pattern, wanted)
-      return isNews
-    }
+  vacate(peer: string, [name, pattern, ends]: AnnouncedVacancy): void {
+    const { clock, limits, peerClocks } = this.#c
+    if (!this.#queues.has(name) && this.#queues.size >= MAX_GROUPS) return
+    const since = clock.monotonic() - limits.retention
+    const collect = (end: number | undefined): boolean =>
+      !this.#stopped &&
+      (this.#deletedAt.get(`${pattern} ${name}`) ?? since) <= since &&
+      this.#touch(this.#queue(name)).group.vacate(pattern, end, clock.monotonic())
     if (collect(undefined)) peerClocks.locate(peer, ends, { located: collect })
   }
 
@@ -175,96 +229,71 @@ export class QueueDispatcher implements WaySender<string> {
   absence(peer: string): void {
     const { view, clock } = this.#c
     if (view.isAbsent(peer)) return
-    this.#reroute()
-    for (const group of this.#groups.values()) this.#touch(group).endAbsence(peer, view.knows(peer), clock.monotonic())
+    for (const [member, queue] of this.#queueOf.get(peer) ?? [])
+      this.#touch(queue).group.endAbsence(memberKey(peer, member), view.knows(peer), clock.monotonic())
   }
 
   unlinked(peer: string): void {
-    const now = this.#c.clock.monotonic()
-    for (const group of this.#groups.values()) if (group.unlinked(peer, now)) this.#touch(group)
+    for (const [member, queue] of this.#queueOf.get(peer) ?? [])
+      this.#touch(queue).group.unlinked(memberKey(peer, member), this.#c.clock.monotonic())
   }
 
   /** A link has room again. */
   pump(): void {
-    for (const group of this.#groups.values()) if (group.waiting > 0) this.#touch(group)
+    for (const queue of this.#congested) this.#touch(queue)
+    this.#congested.clear()
   }
 
   report(peer: string, report: QueueReport): void {
-    const group = this.#groupOf.get(memberKey(peer, report.member))
-    if (group === undefined || report.session !== this.#session) return
-    this.#touch(group).report(peer, report, this.#c.clock.monotonic())
-    if (report.state === 'closed') this.#reroute()
+    const queue = this.#queueOf.get(peer)?.get(report.member)
+    if (queue !== undefined && report.session === this.#session)
+      this.#touch(queue).group.report(peer, report, this.#c.clock.monotonic())
   }
 
-  members(queue: string, topic: string): QueueMember[] {
-    return this.#groups.get(queue)?.membersFor(topic) ?? []
-  }
-
-  /** Rendezvous hashing for a message that every member receives: nodes that know the same members choose the same one. */
-  chosenFor(queue: string, topic: string, bytes: Uint8Array): number | undefined {
-    const key = hashText(Buffer.from(bytes).toString('latin1'))
-    let best: { member: number; score: number } | undefined
-    for (const { peer, member } of this.members(queue, topic)) {
-      const score = affinity(key, memberHash(peer, String(member)))
-      if (best === undefined || score > best.score) best = { member, score }
-    }
-    return best?.member
+  members(name: string, topic: string): QueueMember[] {
+    return this.#queues.get(name)?.group.membersFor(topic) ?? []
   }
 
   targets(topic: string): string | undefined {
-    return this.#route(topic).length > 0 ? topic : undefined
+    return this.#route(topic).queues.length > 0 ? topic : undefined
   }
 
   /** The number of groups that count as a subscription to the topic. */
   subscribers(topic: string): number {
-    return this.#route(topic).filter((group) => group.counts(topic)).length
+    return this.#route(topic).counted.length
   }
 
   serves(topic: string): boolean {
-    return this.#route(topic).some((group) => group.serves(topic))
+    return this.#route(topic).queues.some(({ group }) => group.serves(topic))
   }
 
   absentBacklog(topic: string): AbsentBacklog {
-    const backlogs = this.#route(topic).map((group) => group.absentBacklog(topic))
-    return backlogs.includes('full') ? 'full' : backlogs.find(Boolean)
+    return this.#route(topic).queues.some(({ group }) => group.hasAbsent(topic)) ? 'open' : undefined
   }
 
-  canTake(topic: string, { skippedQueues, forced }: Publication): boolean {
-    return forced || !this.#routeWithout(topic, skippedQueues).some((group) => group.blocks(topic))
+  /** Only a publication that bypasses the log needs room in the backlogs. */
+  canTake(topic: string, { sequence, ways, skippedQueues }: Publication): boolean {
+    if (sequence > 0 || ways === undefined || ways.includes('log')) return true
+    const isBlocked = without(this.#route(topic).queues, skippedQueues).some(({ group }) => group.isFull)
+    this.#isBlocking ||= isBlocked
+    return !isBlocked
   }
 
-  obstacles(topic: string, { skippedQueues }: Publication): QueueGroup[] {
-    return this.#routeWithout(topic, skippedQueues).filter((group) => group.blocks(topic))
-  }
-
-  awaited(topic: string, publication: Publication): string[] {
-    return this.obstacles(topic, publication).flatMap((group) => group.unconfirmedPeers)
-  }
-
-  /** Adds the publication to the backlog of each group that wants it. */
+  /** The groups' cursors read a logged publication. A replicated one goes to the groups that have no position yet. */
   add(topic: string, publication: Publication): void {
-    const now = this.#c.clock.monotonic()
-    let groups = 0
-    for (const group of this.#routeWithout(topic, publication.skippedQueues)) {
-      this.#touch(group).push(topic, publication.bytes, now)
-      if (group.counts(topic)) groups++
-    }
-    publication.groups = groups
-    if (groups > 0 && publication.path === 'local' && this.#hasRemote(topic)) publication.path = 'direct'
-  }
-
-  assignOrdered(topic: string): OrderedAssignment[] {
-    return [...this.#groups]
-      .filter(([, group]) => this.#route(topic).includes(group))
-      .map(
-        ([queue, group]) => new OrderedAssignment(this.#c, queue, group.candidatesFor(topic), () => this.#touch(group))
-      )
+    const { queues, counted, hasRemote } = this.#route(topic)
+    const { sequence, skippedQueues } = publication
+    if (sequence === 0)
+      for (const queue of without(queues, skippedQueues))
+        this.#touch(queue).group.push(topic, publication.bytes, this.#c.clock.monotonic())
+    publication.groups = without(counted, skippedQueues).length
+    if (publication.groups > 0 && publication.path === 'local' && hasRemote) publication.path = 'direct'
   }
 
   /** Adds a dead letter to the backlog of one group. */
-  replay(queue: string, topic: string, bytes: Uint8Array, settled: Settled): void {
-    const group = this.#groups.get(queue)
-    if (group?.wants(topic)) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic(), settled)
+  replay(name: string, topic: string, bytes: Uint8Array, settled: Settled): void {
+    const queue = this.#queues.get(name)
+    if (queue?.group.wants(topic)) this.#touch(queue).group.push(topic, bytes, this.#c.clock.monotonic(), settled)
     else settled('dropped')
   }
 
@@ -279,23 +308,17 @@ export class QueueDispatcher implements WaySender<string> {
   inherit(queue: string, orphan: Required<AssignedMessage>): boolean {
     if (this.#c.stopped.aborted || !this.orphans.canMove(orphan)) return false
     this.inherited++
-    this.#touch(this.#group(queue)).inherit(orphan, this.#c.clock.monotonic())
+    this.#touch(this.#queue(queue)).group.inherit(orphan, this.#c.clock.monotonic())
     return true
-  }
-
-  /** Whether a member on another node may get publications of the topic. */
-  #hasRemote(topic: string): boolean {
-    return this.#route(topic).some((group) => group.membersFor(topic).some(({ peer }) => peer !== this.#c.self))
   }
 
   /** Whether the group has a known member on another node. */
   hasRemoteMember(queue: string): boolean {
-    const isMember = (interest: QueueInterest): boolean => interest.queue === queue
-    return this.#entries.entries().some(([peer, entries]) => peer !== this.#c.self && entries.values().some(isMember))
+    return (this.#queues.get(queue)?.remoteMembers.size ?? 0) > 0
   }
 
   explain(topic: string, { members }: ReaderLists): void {
-    for (const { peer, delivery, queue } of this.#route(topic).flatMap((group) => group.membersFor(topic))) {
+    for (const { peer, delivery, queue } of this.#route(topic).queues.flatMap(({ group }) => group.membersFor(topic))) {
       const reason = `one idle member of queue group ${JSON.stringify(queue)} receives it`
       members.push({ peer, subscribers: 1, delivery, path: peer === this.#c.self ? 'local' : 'direct', reason })
     }
@@ -307,78 +330,150 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   backlogs(): [queue: string, messages: number][] {
-    return Array.from(this.#groups, ([queue, group]) => [queue, group.waiting])
+    return Array.from(this.#queues, ([name, { group, cursor }]) => [name, group.waiting + cursor.unread])
   }
 
   statuses(): [queue: string, status: QueueGroupStatus][] {
-    return Array.from(this.#groups, ([queue, group]) => [queue, group.status(this.#c.clock.monotonic())])
+    return Array.from(this.#queues, ([name, { group }]) => [name, group.status(this.#c.clock.monotonic())])
   }
 
   /** Advances the handover of a stopping node. Returns the number of publications that members have yet to confirm. */
   drain(): number {
-    const now = this.#c.clock.monotonic()
+    const { clock, outbound, view } = this.#c
+    const now = clock.monotonic()
     this.#handoverAt ??= now + HANDOVER_DELAY_MS
-    let remaining = this.#catchUp.pending
-    for (const group of this.#groups.values()) {
-      remaining += group.waiting > 0 && now < this.#handoverAt ? group.waiting : group.handOver(now, this.#c.self)
+    let remaining = this.#unstoredLetters
+    let mayLose = false
+    for (const { group, cursor } of this.#queues.values()) {
+      const isPulling = now < this.#handoverAt
+      // Members keep a handover only in memory, so entries are safer on disk.
+      if (!isPulling && this.isStored && group.acknowledges) group.retainEntries()
+      const left = group.waiting > 0 && isPulling ? group.waiting : group.handOver(now, this.#c.self, this.isStored)
+      if (group.hasRoom) cursor.resume()
+      // The entries behind a backlog that no member takes are not waited for.
+      remaining += left + Number(cursor.isSeeking) + (left > 0 || group.hasRoom ? cursor.unread : 0)
+      mayLose ||= group.acknowledges && group.waiting > 0 && !this.isStored
     }
+    if (remaining === 0) this.#announceBacklogs()
+    // A loss that no member can be told of is left with a peer, which needs an open link.
+    if (mayLose && outbound.peers.length === 0) outbound.ready(view.newest(1))
     return remaining
   }
 
   stop(): void {
+    const { clock, outbound } = this.#c
     this.#stopped = true
     this.#timer?.cancel()
     for (const timer of this.#wakeUps.values()) timer.cancel()
-    for (const group of this.#groups.values()) group.close()
+    for (const [queue, { group, cursor }] of this.#queues) {
+      const { unread: messages } = cursor
+      group.close()
+      cursor.close()
+      if (messages > 0 && !(group.acknowledges && this.isStored))
+        this.#dropped(queue, { topic: group.latestTopic }, 'closed', messages)
+    }
     this.#reportDrops()
-    this.#losses.flush(this.#c.clock.monotonic(), this.#c.outbound.peers)
-    this.#witness.stop()
-    this.#groups.clear()
-    this.#groupOf.clear()
+    this.#losses.flush(clock.monotonic(), outbound.peers)
+    this.#witness.stop(this.isStored)
+    this.#queues.clear()
+    this.#queueOf.clear()
   }
 
-  #reroute(): void {
-    this.#generation++
-    this.#c.routes.invalidate()
+  /** Whether the next process of this node will find the backlogs in its log. */
+  get isStored(): boolean {
+    return this.#log.log.durable && this.#log.log.failure === undefined
   }
 
-  #routeWithout(topic: string, skipped: readonly string[] | undefined): readonly QueueGroup[] {
-    const groups = this.#route(topic)
-    return skipped ? groups.filter((group) => !skipped.some((queue) => this.#groups.get(queue) === group)) : groups
-  }
-
-  #route(topic: string): readonly QueueGroup[] {
-    if (this.#groups.size === 0) return NO_GROUPS
+  /** The log's cursors are indexed by pattern, and each group has one. */
+  #route(topic: string): QueueRoute {
+    if (this.#queues.size === 0) return NO_ROUTE
     const known = this.#routes.get(topic, this.#generation)
     if (known !== undefined) return known
-    const groups = [...this.#groups.values()].filter((group) => group.wants(topic))
-    return this.#routes.set(topic, this.#generation, groups)
+    const queues = this.#log.table
+      .match(topic)
+      .flatMap(({ owner }) => this.#queues.get(owner.queue ?? '') ?? [])
+      .filter(({ group }) => group.wants(topic))
+    return this.#routes.set(topic, this.#generation, {
+      queues,
+      counted: queues.filter(({ group }) => group.counts(topic)),
+      hasRemote: queues.some(({ group }) => group.membersFor(topic).some(({ peer }) => peer !== this.#c.self))
+    })
   }
 
-  #group(queue: string): QueueGroup {
-    const known = this.#groups.get(queue)
+  #queue(name: string, stored?: [Cursor, StoredCursor]): Queue {
+    const known = this.#queues.get(name)
     if (known !== undefined) return known
-    const { self, rng, limits, outbound, membership, emit } = this.#c
+    const { self, clock, rng, limits, outbound, membership, routes, emit } = this.#c
     const session = (this.#session ??= randomId(rng))
+    const finish = ({ sequence }: WorkItem): void => {
+      if (sequence !== undefined) cursor.finish(sequence)
+    }
     const group = new QueueGroup(limits.queue, {
+      durableRetention: limits.log.retention.age,
+      finished: finish,
       serial: () => ++this.#serial,
       send: (peer, assignment) => this.#send(peer, { ...assignment, session }),
-      writable: (peer) => peer === self || outbound.ready([peer]),
+      writable: (peer) => {
+        const isWritable = peer === self || outbound.ready([peer])
+        if (!isWritable) this.#congested.add(queue)
+        return isWritable
+      },
       distance: (peer) => membership.distance(peer),
       isTransferring: (peer) => this.#isTransferring(peer),
       batchBytes: (peer) => this.#batchBytes(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
       isSteady: (peer) => this.#c.links.reconnections!.isSteady(peer),
       takesOrphans: (...orphan) => this.orphans.isTakenBy(...orphan),
-      dropped: (item, reason) => this.#dropped(queue, item, reason),
-      gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),
-      dispatchAfter: (delay, purpose) => this.#dispatchAfter(queue, delay, purpose),
-      stalled: (reason, messages) => emit(waitingEvent(queue, reason, messages)),
-      ejected: (peer, duration) => emit({ kind: 'queue-member-ejected', queue, peer, duration }),
-      vacanciesChanged: () => (this.#vacanciesChanged = true)
+      dropped: (item, reason) => {
+        if (reason === 'closed' && item.sequence !== undefined && this.isStored) return
+        this.#dropped(name, item, reason)
+        finish(item)
+      },
+      gaveUp: (item, code) => {
+        this.#unstoredLetters++
+        void addLetter(this.#c, name, item, item.charges!, code).then(() => {
+          this.#unstoredLetters--
+          finish(item)
+        })
+      },
+      dispatchAfter: (delay, purpose) => this.#dispatchAfter(name, delay, purpose),
+      stalled: (reason, messages) => emit(waitingEvent(name, reason, messages)),
+      ejected: (peer, duration) => emit({ kind: 'queue-member-ejected', queue: name, peer, duration }),
+      vacanciesChanged: () => {
+        this.#vacanciesChanged = true
+        this.#vacant[group.vacant.size > 0 ? 'add' : 'delete'](queue)
+      },
+      poolChanged: (pattern, collects) => {
+        cursor[collects ? 'add' : 'remove'](pattern)
+        this.#generation++
+        routes.invalidate()
+      },
+      removed: ({ peer, member }) => {
+        const members = this.#queueOf.get(peer)
+        if (members?.get(member) === queue && members.delete(member) && members.size === 0) this.#queueOf.delete(peer)
+      }
     })
-    this.#groups.set(queue, group)
-    return group
+    const ports: QueueCursorPorts = {
+      isFull: () => group.isFull,
+      hasMembers: () => queue.members.size > 0,
+      kind: () => (queue.isDurable ? 'replicated' : group.acknowledges ? 'log' : undefined),
+      take: (topic, bytes, sequence) => {
+        this.#touch(queue)
+        if (group.acknowledges) return group.pushEntry(topic, bytes, sequence, clock.monotonic())
+        // An at-most-once group never holds the log.
+        group.push(topic, bytes, clock.monotonic())
+        cursor.finish(sequence)
+      },
+      lost: (topics) => {
+        if (group.acknowledges) this.lost({ queue: name, publisher: self, reason: 'retention', messages: 0, topics })
+      }
+    }
+    const origin = stored ? { stored } : { servedThrough: this.#servedThrough.get(name) ?? this.#log.log.began }
+    const cursor: QueueCursor = new QueueCursor(this.#c, this.#log, name, ports, origin)
+    const counts = { members: new Set<QueueInterest>(), remoteMembers: new Set<QueueInterest>() }
+    const queue: Queue = { name, group, cursor, isDurable: false, ...counts, at: 0, slot: -1 }
+    this.#queues.set(name, queue)
+    return queue
   }
 
   #send(peer: string, assignment: QueueAssignment): void {
@@ -405,17 +500,18 @@ export class QueueDispatcher implements WaySender<string> {
     return transfer !== undefined && link!.progress.undelivered(transfer) > 0
   }
 
-  #dropped(queue: string, { settled, topic, publisher = this.#c.self }: WorkItem, reason: QueueDropReason): void {
+  #dropped(queue: string, item: Partial<WorkItem> & { topic: string }, reason: QueueDropReason, messages = 1): void {
+    const { settled, topic, publisher = this.#c.self } = item
     // A replay that fails leaves its dead letter in place, so nothing is lost.
     if (settled !== undefined) {
       settled(reason === 'closed' ? 'closed' : 'dropped')
       return
     }
     const isGap = reason === 'backlog-full' || reason === 'no-members' || reason === 'closed'
-    if (isGap && this.#groups.get(queue)?.acknowledges)
-      this.lost({ queue, publisher, reason, messages: 1, topics: [[topic, 0]] })
+    if (isGap && this.#queues.get(queue)?.group.acknowledges)
+      this.lost({ queue, publisher, reason, messages, topics: [topic] })
     const key = `${reason} ${queue}`
-    this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + 1 })
+    this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + messages })
   }
 
   #reportDrops(): void {
@@ -428,30 +524,32 @@ export class QueueDispatcher implements WaySender<string> {
     const { clock, steady, membership } = this.#c
     this.#announcedLead = steady.fromMonotonic(0)
     this.#vacanciesChanged = false
-    const vacancies = [...this.#groups].flatMap(([queue, group]) =>
-      group
-        .vacancies()
-        .filter(([, until]) => until > clock.monotonic())
-        .map(([pattern, until]): AnnouncedVacancy => [queue, pattern, steady.fromMonotonic(until)])
+    const all = this.#vacant.values().flatMap(({ name, group }) =>
+      group.vacant
+        .values()
+        .filter(({ vacancy }) => !vacancy!.isProvisional && vacancy!.until > clock.monotonic())
+        .map(({ pattern, vacancy }): AnnouncedVacancy => [name, pattern, steady.fromMonotonic(vacancy!.until)])
     )
+    const vacancies = [...all.take(MAX_ANNOUNCED)]
     if (vacancies.length === 0 && !this.#isAnnouncing) return
     // If this fails, the node still collects, and the other nodes announce the same vacancies.
     if (announce(membership, VACANCIES_KEY, vacancies)) this.#isAnnouncing = vacancies.length > 0
   }
 
   /** Schedules a dispatch for the end of the event-loop iteration. */
-  #touch(group: QueueGroup): QueueGroup {
+  #touch(queue: Queue): Queue {
     if (this.#changed.size === 0) this.#c.clock.endOfIteration(() => this.#dispatch())
-    this.#changed.add(group)
-    return group
+    this.#changed.add(queue)
+    this.#active.add(queue)
+    return queue
   }
 
-  #dispatchAfter(queue: string, delay: number, purpose = ''): void {
-    const key = `${purpose} ${queue}`
+  #dispatchAfter(name: string, delay: number, purpose = ''): void {
+    const key = `${purpose} ${name}`
     if (this.#wakeUps.has(key)) return
     const wake = (): void => {
       this.#wakeUps.delete(key)
-      if (this.#groups.has(queue)) this.#touch(this.#group(queue))
+      if (this.#queues.has(name)) this.#touch(this.#queue(name))
     }
     this.#wakeUps.set(key, this.#c.clock.after(delay, wake))
   }
@@ -459,32 +557,65 @@ export class QueueDispatcher implements WaySender<string> {
   #dispatch(): void {
     if (this.#stopped) return
     const { clock, self, publisher } = this.#c
-    const groups = [...this.#changed]
+    const queues = [...this.#changed]
     this.#changed.clear()
     const now = clock.monotonic()
-    for (const group of groups)
-      if (!this.#catchUp.holds(group, now)) group.dispatch(now, this.#handoverAt === undefined ? undefined : self)
+    for (const { group, cursor } of queues) {
+      group.dispatch(now, this.#handoverAt === undefined ? undefined : self)
+      if (group.hasRoom) cursor.resume()
+    }
     this.#reportDrops()
-    if (this.#checkedLosses !== this.#generation) this.#losses.flush(clock.monotonic())
+    if (this.#checkedLosses !== this.#generation) this.#losses.flush(now)
     this.#checkedLosses = this.#generation
     if (this.#vacanciesChanged) this.#announce()
-    this.#timer ??= clock.after(TICK_MS, () => this.#tick())
+    if (this.#active.size + this.#idle.size > 0) this.#timer ??= clock.after(TICK_MS, () => this.#tick())
+    if (!this.#isBlocking) return
+    this.#isBlocking = false
     publisher.pump()
   }
 
   #tick(): void {
+    const { clock, steady } = this.#c
+    const now = clock.monotonic()
     this.#timer = undefined
-    this.#reroute()
+    this.#checkedLosses = -1
     // A jump of the clock outdates the announced times.
-    this.#vacanciesChanged ||= this.#c.steady.fromMonotonic(0) - this.#announcedLead > TICK_MS
-    for (const [queue, group] of this.#groups) {
-      if (group.active) this.#touch(group).tick(this.#c.clock.monotonic())
-      if (!group.obsolete) continue
-      this.#groups.delete(queue)
-      this.#catchUp.forget(queue)
+    this.#vacanciesChanged ||= steady.fromMonotonic(0) - this.#announcedLead > TICK_MS
+    while (now >= this.#idle.next) this.#active.add(this.#idle.take(now)!)
+    for (const queue of this.#active) {
+      const { group, cursor } = queue
+      this.#idle.remove(queue)
+      if (group.active || now >= group.nextExpiry) {
+        this.#changed.add(queue)
+        group.tick(now)
+      } else if (cursor.unread === 0) this.#rest(queue)
     }
-    for (const [key, group] of this.#groupOf) if (!group.has(key)) this.#groupOf.delete(key)
-    const backlogged = this.#groups.entries().filter(([, group]) => group.acknowledges && group.waiting > 0)
-    this.#witness.check(new Map(backlogged.map(([queue, group]) => [queue, group.latestTopic])))
+    this.#announceBacklogs()
+    this.#dispatch()
   }
+
+  #announceBacklogs(): void {
+    const backlogged = this.#active
+      .values()
+      .filter(({ group }) => group.acknowledges && group.waiting + group.retained > 0)
+    this.#witness.check(new Map(backlogged.map(({ name, group }) => [name, group.latestTopic])), this.isStored)
+  }
+
+  /** Stops the ticks of a group that has nothing to do, and forgets one that has no state. */
+  #rest(queue: Queue): void {
+    const { name, group, cursor } = queue
+    this.#active.delete(queue)
+    this.#congested.delete(queue)
+    queue.at = group.nextExpiry
+    if (Number.isFinite(queue.at)) this.#idle.add(queue)
+    if (!group.obsolete) return
+    this.#queues.delete(name)
+    this.#changed.delete(queue)
+    cursor.close()
+    this.#servedThrough.touch(name, this.#log.log.newest)
+  }
+}
+
+function without(queues: readonly Queue[], skipped: readonly string[] | undefined): readonly Queue[] {
+  return skipped ? queues.filter(({ name }) => !skipped.includes(name)) : queues
 }

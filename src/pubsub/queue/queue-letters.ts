@@ -20,19 +20,19 @@ interface FailedPublication {
   readonly settled?: Settled | undefined
 }
 
-/** The events are not coalesced, because each identifies one publication. */
-export function addLetter(
+/** The events are not coalesced, because each identifies one publication. Resolves once the letter is stored. */
+export async function addLetter(
   { self, codec, emit, overflow, deadLetter }: WayContext,
   queue: string,
   { topic, bytes, publisher = self, settled }: FailedPublication,
   charges: Charges,
   code: QueueFailure
-): void {
+): Promise<void> {
   const event = poisonedEvent(queue, topic, codec.header(bytes, publisher).id, charges, code)
   overflow.dropped(1)
   emit(event)
-  const stored = deadLetter?.({ agent: queue }, bytes, new MeshError(code, event.message), event.crashes)
-  void stored?.then(() => settled?.('dead-lettered'))
+  await deadLetter?.({ agent: queue }, bytes, new MeshError(code, event.message), event.crashes)
+  settled?.('dead-lettered')
 }
 
 /** Resolves once the reader has processed a dead letter. `offer` gives it the publication, or calls `settled`. */

@@ -3,7 +3,7 @@
 import { MAX_MISSED_TOPICS } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
-import type { QueueMember } from './core/queue-group.ts'
+import type { QueueMember } from './core/member-pools.ts'
 
 /** Returns false if the peer cannot read the notice, or if no member on this node takes it. */
 type SendMissed = (peer: string, notice: Missed) => boolean
@@ -32,13 +32,13 @@ export class QueueLosses {
     this.#send = send
   }
 
-  add({ queue, publisher, reason, messages, topics }: Omit<Missed, 'reader'>, now: number): void {
+  add({ queue, publisher, reason, messages, topics }: Missed, now: number): void {
     const key = `${reason} ${publisher} ${queue}`
     const loss = this.#losses.get(key) ?? { queue, publisher, reason, messages: 0, topics: new Set(), at: now }
     this.#losses.set(key, loss)
     loss.messages = Math.min(loss.messages + messages, Number.MAX_SAFE_INTEGER)
     loss.at = now
-    for (const [topic] of topics) if (loss.topics.size < MAX_MISSED_TOPICS) loss.topics.add(topic)
+    for (const topic of topics) if (loss.topics.size < MAX_MISSED_TOPICS) loss.topics.add(topic)
   }
 
   /** Reports the losses that have a member. The others go to the first of the `heirs` that takes them. */
@@ -49,8 +49,7 @@ export class QueueLosses {
       // A local member comes first, or two nodes with members would pass the notice back and forth.
       const candidates = new Set([...peers.filter((peer) => peer === this.#self), ...peers, ...heirs])
       const { queue, publisher, reason, messages } = loss
-      const topics = Array.from(loss.topics, (topic) => [topic, 0] as const)
-      const notice = { queue, publisher, reason, messages, reader: 0, topics }
+      const notice = { queue, publisher, reason, messages, topics: [...loss.topics] }
       if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => this.#send(peer, notice)))
         this.#losses.delete(key)
     }

@@ -6,14 +6,10 @@ import type { QueueAssignment, QueueOutcome, QueueReport } from '../../../protoc
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
 import type { Timer } from '../../base/ports.ts'
-import type { Assignee } from '../../consensus/total-order/sequence-reader.ts'
 import { codeOf } from '../../delivery/core/failure-policy.ts'
 import { deliveryOf } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
-import type { LogOffset } from '../common/types.ts'
 import type { QueueDropReason, Settled } from '../core/queue-types.ts'
-import type { Reader } from '../core/waits.ts'
-import type { Settling } from '../subscription/feed.ts'
 import type { Failure, HandlerLoop } from '../subscription/handler-loop.ts'
 import { type GapNotice, OpenSubscription, type SubscribeRequest } from '../subscription/open-subscription.ts'
 import type { WayContext } from '../way.ts'
@@ -34,8 +30,6 @@ export interface QueueIterator extends HandlerLoop {
   release(): void
 }
 
-type Loop = QueueIterator
-
 const ROLE_POLL_MS = 250
 
 interface Run {
@@ -47,17 +41,16 @@ interface Run {
 }
 
 /** A member of a queue group. It connects the application's loops to a `QueueWorker`. */
-export class QueueSubscription extends OpenSubscription<Loop> {
+export class QueueSubscription extends OpenSubscription<QueueIterator> {
   readonly queue: string
   readonly paced = true
   readonly acknowledges: boolean
   /** Takes the reports for the dispatcher of replicated publications. */
   onLogReport: ((report: QueueReport) => void) | undefined
-  readonly #member: number
   readonly #c: WayContext
   readonly #host: MemberHost
   readonly #worker: QueueWorker
-  readonly #running = new Map<Loop, Run>()
+  readonly #running = new Map<QueueIterator, Run>()
   /** Gaps that no loop has been failed with yet. */
   readonly #gaps: GapNotice[] = []
   #scheduled = false
@@ -67,12 +60,11 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     super(request, context)
     const queue = (this.queue = request.options.queue!)
     this.acknowledges = deliveryOf(request.options) === 'at-least-once'
-    this.#member = member
     this.#c = context
     this.#host = host
     this.#worker = new QueueWorker(member, context.self, this.capacity.messages, context.limits.queue, {
       hasPeers: (topic) => host.dispatcher.members(queue, topic).length > 1,
-      gaveUp: (task, charges) => addLetter(context, queue, task, charges, 'ERR_MAX_RETRIES')
+      gaveUp: (task, charges) => void addLetter(context, queue, task, charges, 'ERR_MAX_RETRIES')
     })
   }
 
@@ -82,21 +74,6 @@ export class QueueSubscription extends OpenSubscription<Loop> {
 
   get busy(): boolean {
     return this.#running.size > 0
-  }
-
-  /** A member takes only what it has asked for. */
-  get headroom(): number {
-    return 0
-  }
-
-  /** Only its changes matter, because a member gives no passes. */
-  get consumed(): number {
-    return this.counts.delivered
-  }
-
-  get reader(): Reader {
-    const workingSince = [...this.#running.values()].at(-1)?.since
-    return { agent: this.owner, handler: this.policy?.id, workingSince, publishers: [] }
   }
 
   /** The size of the unstarted messages. */
@@ -114,18 +91,6 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     this.#serve()
   }
 
-  /** Takes a totally ordered publication. */
-  #take(publisher: string, topic: string, bytes: Uint8Array): void {
-    this.counts.received++
-    if (this.full) {
-      this.#drop(1, 'backlog-full')
-      this.gap(publisher, 'backlog-full', 1)
-      return
-    }
-    this.#worker.add({ publisher, topic, bytes: new Uint8Array(bytes), tag: 0, redeliveries: 0, isCommitted: true })
-    this.#serve()
-  }
-
   /** Takes a dead letter that cannot go through its publisher. */
   replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
     this.counts.received++
@@ -133,35 +98,14 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     this.#serve()
   }
 
-  /** Returns false because a member keeps no position in the group's log. */
-  offerOrdered(
-    publisher: string,
-    topic: string,
-    bytes: Uint8Array,
-    _offset: LogOffset,
-    _feed: Settling,
-    assignees: readonly Assignee[] = []
-  ): boolean {
-    const { self, acknowledgements, outbound } = this.#c
-    const [, member, token] = assignees.find(([queue]) => queue === this.queue) ?? []
-    if (token === undefined) {
-      // The publisher did not know the group, or had no room to name its member.
-      if (matches(this.pattern, topic) && this.#host.dispatcher.chosenFor(this.queue, topic, bytes) === this.#member)
-        this.#take(publisher, topic, bytes)
-    } else if (member === this.#member && !this.isClosed) {
-      this.#take(publisher, topic, bytes)
-      if (publisher === self) acknowledgements.answer(self, token, 1)
-      else outbound.acknowledge(publisher, token, 1)
-    }
+  /** A queue group gets totally ordered publications from their publishers. */
+  offerOrdered(): boolean {
     return false
   }
 
-  gapOrdered(gap: GapNotice, offset?: LogOffset, feed?: Settling): void {
+  gapOrdered(gap: GapNotice): void {
     if (!this.acknowledges || this.isClosed) return
-    this.#gaps.push(() => {
-      if (offset !== undefined) feed?.settled(offset, undefined)
-      return gap()
-    })
+    this.#gaps.push(gap)
     // Deferred, because `#serve` itself finds gaps.
     queueMicrotask(this.#serve)
   }
@@ -206,7 +150,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   }
 
   [Symbol.asyncIterator](): QueueIterator {
-    const loop: Loop = {
+    const loop: QueueIterator = {
       next: () => {
         if (this.isClosed) return this.afterClose()
         this.#settle(loop, 'done')
@@ -215,7 +159,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
         return this.waiting.wait(loop)
       },
       return: () => {
-        this.#settle(loop, this.acknowledges ? 'failed' : 'done')
+        this.#settle(loop, this.redelivers ? 'failed' : 'done')
         this.waiting.leave(loop)
         this.#serve()
         return Promise.resolve({ done: true, value: undefined })
@@ -233,12 +177,12 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     return loop
   }
 
-  #attemptOf(loop: Loop): number {
+  #attemptOf(loop: QueueIterator): number {
     return (this.#running.get(loop)?.task.redeliveries ?? 0) + 1
   }
 
   /** The group's dispatcher counts the failures. Only a message that the handler terminates is given up here. */
-  async #end(loop: Loop, failure: Failure | undefined): Promise<void> {
+  async #end(loop: QueueIterator, failure: Failure | undefined): Promise<void> {
     const task = this.#running.get(loop)?.task
     if (task === undefined) return
     if (failure === undefined) this.#settle(loop, 'done')
@@ -253,7 +197,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     this.#schedule()
   }
 
-  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>, failure?: Failure): void {
+  #settle(loop: QueueIterator, outcome: Exclude<QueueOutcome, 'held'>, failure?: Failure): void {
     const running = this.#running.get(loop)
     if (running === undefined) return
     this.#running.delete(loop)
@@ -314,7 +258,10 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     }
     const admitted = isWanted && this.filter.admit(task)
     const message = admitted === false ? undefined : this.filter.read(task, admitted)
-    if (message !== undefined) return message
+    // A publisher sends a replicated publication until the group has a position, which then reads it from the log too.
+    const { durable, from } = this.request.options
+    const isCopy = message?.guarantee?.replicated && check === 'mayDeliver' && (from ? from === 'start' : durable)
+    if (message !== undefined && !isCopy) return message
     const failure = this.filter.takeFailure()
     if (failure !== undefined) this.gap(publisher, failure, 1)
     this.#worker.skip(task, admitted === false && failure === undefined ? 'declined' : 'done')
@@ -355,8 +302,14 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   }
 
   protected release(): Promise<void> {
-    for (const loop of this.#running.keys()) this.#settle(loop, this.acknowledges ? 'interrupted' : 'done')
-    const discarded = this.#worker.close((task) => this.#host.dispatcher.inherit(this.queue, task))
+    for (const loop of this.#running.keys()) this.#settle(loop, this.redelivers ? 'interrupted' : 'done')
+    const { dispatcher } = this.#host
+    // The next process finds this node's own unfinished publications in its log.
+    const isStored = ({ publisher, source }: Task): boolean =>
+      this.acknowledges && dispatcher.isStored && publisher === this.#c.self && source?.peer === publisher
+    const discarded = this.#worker
+      .close((task) => dispatcher.inherit(this.queue, task))
+      .filter((task) => !isStored(task))
     this.#drop(discarded.length, 'closed')
     this.#flush()
     // It resolves once a replicated position has the last outcomes.
@@ -365,7 +318,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     for (const { publisher, topic, settled, ended } of this.acknowledges ? discarded : []) {
       // A replay keeps its dead letter, and a replicated publication stays in its log.
       if (settled || ended) continue
-      this.#host.dispatcher.lost({ queue: this.queue, publisher, reason: 'closed', messages: 1, topics: [[topic, 0]] })
+      dispatcher.lost({ queue: this.queue, publisher, reason: 'closed', messages: 1, topics: [topic] })
     }
     return left
   }

@@ -10,11 +10,10 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import type { Link } from '../../links/types.ts'
 import { deliveryOf } from '../common/options.ts'
 import { randomId } from '../common/random-id.ts'
-import type { Consumer, RemoteObstacle } from '../core/waits.ts'
+import type { CursorWay } from '../cursor/cursor-way.ts'
 import { type PeerListener, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
 import type { ReceivedAssignment } from './core/queue-worker.ts'
-import type { RecentPublications } from './queue-catch-up.ts'
 import { type LocalMembers, QueueDispatcher } from './queue-dispatcher.ts'
 import { replayTo } from './queue-letters.ts'
 import { type MemberHost, QueueSubscription } from './queue-subscription.ts'
@@ -22,7 +21,6 @@ import { type MemberHost, QueueSubscription } from './queue-subscription.ts'
 /** Announces this node's members and routes frames to and from them. `dispatcher` is the publisher's side. */
 export class QueueWay implements Way, MemberHost, LocalMembers {
   readonly dispatcher: QueueDispatcher
-  readonly senders: readonly QueueDispatcher[]
   readonly frames: FrameHandlers = {
     [FRAME.assign]: (link, body) => {
       this.#links.set(link.peer, link)
@@ -49,40 +47,55 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     queueVacancy: (peer, vacancy) => this.dispatcher.vacate(peer, vacancy)
   }
   readonly #c: WayContext
+  readonly #log: CursorWay
   readonly #members = new Map<number, QueueSubscription>()
   /** Reports go back over the link that carried the publisher's latest assignment. */
   readonly #links = new Map<string, Link>()
   #isLeaving = false
 
-  constructor(context: WayContext, log: RecentPublications) {
+  constructor(context: WayContext, log: CursorWay) {
     this.#c = context
-    this.dispatcher = new QueueDispatcher(context, log, this)
-    this.senders = [this.dispatcher]
+    this.#log = log
+    this.dispatcher = new QueueDispatcher(context, log.cursors, this)
+  }
+
+  open(): void {
+    this.dispatcher.open()
   }
 
   subscribe(request: SubscribeRequest): Subscribed {
-    const { self, membership, rng, stopped } = this.#c
+    const { self, announcer, rng } = this.#c
     const { pattern, options } = request
     const member = randomId(rng)
     const created = this.#c.steady.now()
     const key = `${SUBSCRIPTION_PREFIX}q${member.toString(36)}`
+    const durable = options.durable === 'replicated'
+    let withdraw: (() => void) | undefined
+    const forgotten = async (): Promise<void> => {
+      await request.forgotten(subscription)
+      if (durable) await this.#log.deleteEverywhere({ queue, pattern })
+    }
     const closed = (): void => {
       this.#members.delete(member)
       this.dispatcher.set(self, key, undefined)
-      if (!stopped.aborted) membership.delete(key)
+      withdraw?.()
       request.closed(subscription)
     }
-    const subscription: QueueSubscription = new QueueSubscription(member, { ...request, closed }, this.#c, this)
+    const subscription: QueueSubscription = new QueueSubscription(
+      member,
+      { ...request, closed, forgotten },
+      this.#c,
+      this
+    )
     const { queue, acknowledges } = subscription
     this.#members.set(member, subscription)
     if (this.#isLeaving) subscription.drain()
-    this.dispatcher.set(self, key, { pattern, queue, member, delivery: deliveryOf(options) })
+    this.dispatcher.set(self, key, { pattern, queue, member, delivery: deliveryOf(options), isDurable: durable })
     const announce = async (): Promise<void> => {
-      const signal = AbortSignal.any([subscription.signal, stopped])
-      signal.throwIfAborted()
-      const entry = { pattern, created, queue, member, acknowledges }
-      await membership.announced(membership.set(key, entry), { signal })
-      signal.throwIfAborted()
+      subscription.signal.throwIfAborted()
+      const entry = announcer.addEntry({ pattern, created, queue, member, acknowledges, durable }, subscription.signal)
+      withdraw = entry.withdraw
+      await entry.announced
     }
     return { subscription, announce }
   }
@@ -101,21 +114,17 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     this.report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
   }
 
-  consumers({ via, name }: RemoteObstacle): Consumer[] {
-    return via === 'queue' ? [...this.#members.values().filter(({ queue }) => queue === name)] : []
-  }
-
   /** Reports a loss to one at-least-once member on this node. Returns false if there is none that will read it. */
   notify({ queue, publisher, reason, messages, topics }: Missed): boolean {
     const isAffected = (one: QueueSubscription): boolean =>
-      one.queue === queue && one.acknowledges && topics.some(([topic]) => matches(one.pattern, topic))
+      one.queue === queue && one.acknowledges && topics.some((topic) => matches(one.pattern, topic))
     const member = this.#isLeaving ? undefined : this.#members.values().find(isAffected)
     member?.gap(publisher, reason, messages)
     return member !== undefined
   }
 
   missed(peer: string, notice: Missed): void {
-    if (notice.queue !== '') this.dispatcher.lost({ ...notice, publisher: notice.publisher || peer }, 'elsewhere')
+    this.dispatcher.lost({ ...notice, publisher: notice.publisher || peer }, 'elsewhere')
   }
 
   /** Gives a dead letter to this group only. Resolves once a member has processed it. */

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import type { SequenceMark } from '../../consensus/total-order/sequence-reader.ts'
-import { type CursorStorage, readFinished, writeFinished } from '../log/cursor-store.ts'
+import { type PositionStorage, readFinished, writeFinished } from '../reader/position-store.ts'
 import type { Finished } from '../subscription/core/finished-entries.ts'
 
 interface GroupCursor {
@@ -15,10 +15,10 @@ interface GroupCursor {
  * which all is settled.
  */
 export class OrderedCursors {
-  readonly #store: CursorStorage
+  readonly #store: PositionStorage
   readonly #below: string
 
-  constructor(store: CursorStorage, agent: string, name: string) {
+  constructor(store: PositionStorage, agent: string, name: string) {
     this.#store = store
     this.#below = cursorKey(agent, name, '')
   }

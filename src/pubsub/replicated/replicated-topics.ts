@@ -9,9 +9,9 @@ import { PagedClient } from '../../consensus/paged/paged-client.ts'
 import { randomId } from '../common/random-id.ts'
 import type { Replication, SubscribeOptions } from '../common/types.ts'
 import type { QueueGroupStatus } from '../core/queue-types.ts'
-import { type CursorStorage, CursorStore } from '../log/cursor-store.ts'
 import { logStartOf } from '../log/log-start.ts'
 import { QueueSubscription } from '../queue/queue-subscription.ts'
+import { type PositionStorage, PositionStore } from '../reader/position-store.ts'
 import type { OpenSubscription } from '../subscription/open-subscription.ts'
 import { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { WayContext } from '../way.ts'
@@ -93,10 +93,14 @@ export class ReplicatedTopics {
   }
 
   /** Feeds an acknowledged subscription or a queue group member. `storage` keeps the cursors of a durable one. */
-  join(subscription: OpenSubscription, options: SubscribeOptions, storage?: CursorStorage): Promise<void> | undefined {
+  join(
+    subscription: OpenSubscription,
+    options: SubscribeOptions,
+    storage?: PositionStorage
+  ): Promise<void> | undefined {
     const { clock, admission, limits, emit } = this.#c
     const { owner } = subscription
-    const shared = { clock, client: this.client, from: logStartOf(options.from) }
+    const shared = { clock, client: this.client, from: logStartOf(options) }
     let feed: GroupFeed | QueueFeed
     if (subscription instanceof QueueSubscription) {
       const caller = { ...this.#callerOf(subscription, options), queue: options.queue! }
@@ -105,7 +109,7 @@ export class ReplicatedTopics {
       const name = options.name!
       const stored = storage && {
         cursors: new OrderedCursors(storage, owner, name),
-        record: new CursorStore(storage, owner, name)
+        record: new PositionStore(storage, owner, name)
       }
       const own = this.#own.get(subscription) ?? new OwnPublications(this.publisher.submitter, subscription.signal)
       const parts = {

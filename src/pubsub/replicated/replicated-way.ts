@@ -8,9 +8,9 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Memory, SubscribeOptions } from '../common/types.ts'
 import type { QueueGroupStatus } from '../core/queue-types.ts'
-import type { CursorStorage } from '../log/cursor-store.ts'
-import type { LogClient } from '../log/log-client.ts'
-import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
+import type { Cursors } from '../cursor/cursors.ts'
+import type { PositionStorage } from '../reader/position-store.ts'
+import type { ReaderWay } from '../reader/reader-way.ts'
 import type { OpenSubscription } from '../subscription/open-subscription.ts'
 import { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
@@ -23,16 +23,18 @@ export class ReplicatedWay implements Way {
   readonly ordered: OrderedPublications | undefined
   readonly #topics: ReplicatedTopics | undefined
   readonly #c: WayContext
-  readonly #logs: LogClient
+  readonly #logs: ReaderWay
   /** The open subscriptions whose position the topics group keeps. */
   readonly #held = new Set<ReliableSubscription>()
   #store: Store | undefined
 
-  constructor(context: WayContext, queues: QueueDispatcher, logs: LogClient) {
+  constructor(context: WayContext, cursors: Cursors, logs: ReaderWay) {
     const { ordering, replication } = context
     this.#c = context
     this.#logs = logs
-    this.ordered = ordering && new OrderedPublications({ ...context, ordering, queues })
+    this.ordered =
+      ordering &&
+      new OrderedPublications({ ...context, ordering, subscribedPeers: (topic) => cursors.subscribedPeers(topic) })
     this.#topics = replication && new ReplicatedTopics(context, replication)
   }
 
@@ -48,7 +50,7 @@ export class ReplicatedWay implements Way {
 
   /** Opens a subscription with `durable: 'replicated'`. It reads nothing until it holds its position. */
   subscribe(request: SubscribeRequest): Subscribed {
-    const { pattern, options, limits, owner } = request
+    const { pattern, options, owner } = request
     const { emit } = this.#c
     const { topics } = this
     const subscription = new ReliableSubscription(request, this.#c)
@@ -67,8 +69,7 @@ export class ReplicatedWay implements Way {
     const reading = position.acquire().then(() => {
       subscription.signal.throwIfAborted()
       if (hasWaited) report(true)
-      const fed = this.#logs.feed(subscription, options, limits, position)
-      return this.#read(subscription, options, () => fed, position)
+      return this.#read(subscription, options, this.#logs.feed(subscription, options, position), position)
     })
     reading.catch((error) => subscription.fail(error))
     this.#held.add(subscription)
@@ -85,13 +86,13 @@ export class ReplicatedWay implements Way {
     subscription: OpenSubscription,
     options: SubscribeOptions,
     announce: () => Promise<void>,
-    storage: CursorStorage | undefined
+    storage: PositionStorage | undefined
   ): Promise<void> {
-    // A member of a queue group has no cursors of its own.
-    const own = options.queue === undefined ? options : {}
+    // A queue group gets totally ordered publications from their publishers' logs.
+    const ordered = options.queue === undefined ? this.ordered : undefined
     await Promise.all([
       this.#topics?.join(subscription, options, storage),
-      this.ordered?.join(subscription, own, announce, storage) ?? announce()
+      ordered?.join(subscription, options, announce, storage) ?? announce()
     ])
   }
 
@@ -119,7 +120,7 @@ export class ReplicatedWay implements Way {
 
   /** Lets each loop finish its message, and then passes the position on. */
   finish(): void {
-    for (const subscription of [...this.#held]) subscription.finish().catch(() => {})
+    for (const subscription of [...this.#held]) subscription.finishBacklog().catch(() => {})
   }
 
   backlogs(): [queue: string, messages: number][] {

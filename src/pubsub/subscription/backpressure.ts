@@ -3,14 +3,13 @@
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link } from '../../links/types.ts'
 import type { PubSubEvent } from '../common/types.ts'
-import type { Consumer } from '../core/waits.ts'
 
 /** A subscription that can apply backpressure. */
-export interface PressureSource extends Consumer {
+export interface PressureSource {
   readonly owner: string
   readonly pattern: string
-  /** Called on a backpressure timeout. Returns true to start shedding, or false to wait another period. */
-  overrun(): boolean
+  /** Called on a backpressure timeout. The subscription then sheds its overflow. */
+  overrun(): void
 }
 
 interface Press {
@@ -52,11 +51,6 @@ export class Backpressure {
     return this.#presses.size > 0 || now - this.#releasedAt < this.#stall ? this.#pressedSince : now
   }
 
-  /** Like `backlogSince`, for a publisher that also retransmits for up to `stall` ms. */
-  retainedSince(): number {
-    return this.backlogSince() - this.#stall
-  }
-
   /** Slows the publisher until the subscription is released. */
   press(publisher: string, subscription: PressureSource): void {
     let press = this.#presses.get(subscription)
@@ -79,11 +73,9 @@ export class Backpressure {
 
   #timer(publisher: string, subscription: PressureSource): Timer {
     return this.#clock.after(this.#stall, () => {
-      const press = this.#presses.get(subscription)
-      if (subscription.overrun()) {
-        this.#report(publisher, subscription, true)
-        this.release(subscription)
-      } else if (press !== undefined) press.timer = this.#timer(publisher, subscription)
+      subscription.overrun()
+      this.#report(publisher, subscription, true)
+      this.release(subscription)
     })
   }
 
@@ -98,29 +90,15 @@ export class Backpressure {
       congested?.delete(subscription)
       if (congested === undefined || congested.size > 0) continue
       this.#byPublisher.delete(publisher)
-      this.returnCredit(publisher)
+      this.#returnCredit(publisher)
     }
     this.#released()
   }
 
-  returnCredit(publisher: string): void {
+  #returnCredit(publisher: string): void {
     const owed = this.#owed.get(publisher) ?? []
     this.#owed.delete(publisher)
     for (const { link, bytes } of owed) if (!link.closed) link.consumed(bytes)
-  }
-
-  /** The subscriptions that hold the publisher back. */
-  holding(publisher: string): PressureSource[] {
-    return [...(this.#byPublisher.get(publisher) ?? [])]
-  }
-
-  /** The publishers that the subscription holds back. */
-  heldBy(subscription: PressureSource): ReadonlySet<string> {
-    return this.#presses.get(subscription)?.publishers ?? new Set()
-  }
-
-  on(publisher: string): boolean {
-    return this.#byPublisher.has(publisher)
   }
 
   /** Returns the credit of a processed frame, now or when backpressure ends. */

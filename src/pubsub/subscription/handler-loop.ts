@@ -36,4 +36,6 @@ export interface HandlerPolicy {
   readonly maxRetries: number
   /** Stores a dead letter. Resolves with false if the subscription has closed before that. Never rejects. */
   giveUp(publication: FailedPublication, error: MeshError, attempts: number): Promise<boolean>
+  /** Stores a gap as a dead letter. Never rejects. */
+  keepGap(error: MeshError): Promise<void>
 }

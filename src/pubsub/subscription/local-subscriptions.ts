@@ -1,6 +1,6 @@
 /** Index from topics to local subscriptions. */
 
-import { type Head, join } from '../../../protocols/envelope/header/head.ts'
+import type { Head } from '../../../protocols/envelope/header/head.ts'
 import { PatternTrie } from '../../base/core/collections/pattern-trie.ts'
 import { TopicCache } from '../core/cache.ts'
 import { RunCopier } from './run-copier.ts'
@@ -11,21 +11,19 @@ export interface Offered {
   readonly appliesBackpressure: boolean
   /** Whether it has a filter. */
   readonly selective: boolean
-  offer(publisher: string, topic: string, bytes: Uint8Array): void
-  /** Takes the place of `offer`, and saves a copy of the head. `owned` is true if no other subscription gets `bytes`. */
-  offerSplit?(publisher: string, topic: string, bytes: Uint8Array, head: Head | undefined, owned: boolean): void
+  /** With a `head`, `bytes` are the rest of the message. `owned` is true if no other subscription gets them. */
+  offerSplit(publisher: string, topic: string, bytes: Uint8Array, head: Head | undefined, owned: boolean): void
 }
 
 interface Group<S> {
   subscriptions: Set<S>
 }
 
-/** The node has one instance for each delivery guarantee. */
-export class LocalSubscriptions<S extends Offered> {
+/** Finds the subscriptions whose patterns match a topic. */
+export class SubscriptionIndex<S extends { readonly pattern: string }> {
   readonly #patterns = new PatternTrie<Group<S>>()
   readonly #matches: TopicCache<readonly S[]>
-  readonly #copier = new RunCopier()
-  #generation = 0
+  protected generation = 0
   #size = 0
 
   constructor(topics: number) {
@@ -38,7 +36,7 @@ export class LocalSubscriptions<S extends Offered> {
 
   add(subscription: S): void {
     this.#size++
-    this.#generation++
+    this.generation++
     const group = this.#patterns.get(subscription.pattern)
     if (group === undefined) this.#patterns.set(subscription.pattern, { subscriptions: new Set([subscription]) })
     else group.subscriptions.add(subscription)
@@ -47,19 +45,34 @@ export class LocalSubscriptions<S extends Offered> {
   remove(subscription: S): void {
     // Stale matches would keep the closed subscription and its agent alive.
     this.#matches.clear()
-    this.#copier.reset()
-    this.#generation++
+    this.generation++
     const group = this.#patterns.get(subscription.pattern)
     if (group?.subscriptions.delete(subscription)) this.#size--
     if (group?.subscriptions.size === 0) this.#patterns.delete(subscription.pattern)
   }
 
   matching(topic: string): readonly S[] {
-    const known = this.#matches.get(topic, this.#generation)
+    const known = this.#matches.get(topic, this.generation)
     if (known !== undefined) return known
     const found: S[] = []
     for (const { subscriptions } of this.#patterns.match(topic, [])) found.push(...subscriptions)
-    return this.#matches.set(topic, this.#generation, found)
+    return this.#matches.set(topic, this.generation, found)
+  }
+
+  all(): S[] {
+    const all: S[] = []
+    for (const { subscriptions } of this.#patterns.values()) all.push(...subscriptions)
+    return all
+  }
+}
+
+/** The at-most-once subscriptions of this node. */
+export class LocalSubscriptions<S extends Offered> extends SubscriptionIndex<S> {
+  readonly #copier = new RunCopier()
+
+  override remove(subscription: S): void {
+    super.remove(subscription)
+    this.#copier.reset()
   }
 
   /**
@@ -86,8 +99,8 @@ export class LocalSubscriptions<S extends Offered> {
     let matching: readonly S[] = []
     for (let i = 0; i < messages.length; i++) {
       // A filter may open or close a subscription.
-      if (generation !== this.#generation) matching = this.matching(topic)
-      generation = this.#generation
+      if (generation !== this.generation) matching = this.matching(topic)
+      generation = this.generation
       if (matching.length === 0) break
       const head = heads[i]
       this.#offer(
@@ -112,23 +125,12 @@ export class LocalSubscriptions<S extends Offered> {
     head?: Head
   ): void {
     const owned = copied && matching.length === 1
-    let whole: Uint8Array | undefined
-    for (let i = 0; i < matching.length; i++) {
-      const subscription = matching[i]!
-      if (subscription.offerSplit !== undefined) subscription.offerSplit(publisher, topic, rest, head, owned)
-      else subscription.offer(publisher, topic, (whole ??= join(head, rest)))
-    }
+    for (let i = 0; i < matching.length; i++) matching[i]!.offerSplit(publisher, topic, rest, head, owned)
   }
 
   /** A filter may keep one message of a run, which would keep its whole chunk alive. */
   #copy(bytes: Uint8Array, matching: readonly S[], head: Head | undefined): Uint8Array {
     for (let i = 0; i < matching.length; i++) if (matching[i]!.selective) return new Uint8Array(bytes)
     return this.#copier.copy(bytes, matching, head)
-  }
-
-  all(): S[] {
-    const all: S[] = []
-    for (const { subscriptions } of this.#patterns.values()) all.push(...subscriptions)
-    return all
   }
 }

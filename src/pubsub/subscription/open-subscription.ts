@@ -4,8 +4,8 @@ import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
-import type { Assignee } from '../../consensus/total-order/sequence-reader.ts'
 import { type GapReason, missingFor } from '../common/gaps.ts'
+import { redeliversOnExit } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
 import type { Settling } from './feed.ts'
@@ -76,14 +76,7 @@ export abstract class OpenSubscription<Loop extends object = object> implements 
   /** Whether a loop is working on a message that a graceful stop should wait for. */
   abstract get busy(): boolean
   /** Takes a message from a consensus group's log. Returns true if it will report the message to `feed` once settled. */
-  abstract offerOrdered(
-    publisher: string,
-    topic: string,
-    bytes: Uint8Array,
-    offset: LogOffset,
-    feed: Settling,
-    assignees?: readonly Assignee[]
-  ): boolean
+  abstract offerOrdered(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed: Settling): boolean
   /** If it `acknowledges`, fails one loop after the queued messages, and then settles `offset` with `feed`. */
   abstract gapOrdered(gap: GapNotice, offset?: LogOffset, feed?: Settling): void
   /** The unread messages in memory. */
@@ -96,6 +89,11 @@ export abstract class OpenSubscription<Loop extends object = object> implements 
   /** Aborted when the subscription is closed. */
   get signal(): AbortSignal {
     return this.#aborter.signal
+  }
+
+  /** Whether a loop that ends leaves its current message for the next loop. */
+  get redelivers(): boolean {
+    return redeliversOnExit(this.request.options)
   }
 
   /** The number of log entries that are known to exist and have not been fetched. */
@@ -142,7 +140,7 @@ export abstract class OpenSubscription<Loop extends object = object> implements 
     return (this.finishing ??= Promise.withResolvers()).promise
   }
 
-  /** The number of at-least-once messages that its handler has yet to finish, and that nothing would deliver again. */
+  /** The number of at-least-once messages that its handler or loop has yet to finish, and that nothing would deliver again. */
   get unhandled(): number {
     return 0
   }
@@ -150,6 +148,11 @@ export abstract class OpenSubscription<Loop extends object = object> implements 
   /** Like `finish`, but the `unhandled` messages run first. */
   finishBacklog(): Promise<void> {
     return this.finish()
+  }
+
+  /** Makes the next `next()` after the close throw. */
+  protected failNext(error: MeshError): void {
+    this.#failure ??= error
   }
 
   /** Closes the subscription. The waiting loops or else the next one throw the error, so a retry loop cannot spin. */

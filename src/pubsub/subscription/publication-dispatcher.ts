@@ -1,7 +1,7 @@
-/** Unpacks incoming batches and delivers their publications to local subscriptions. */
+/** Unpacks incoming at-most-once batches and delivers their publications to local subscriptions. */
 
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
-import { DeliveryPath, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath, deliveryPathOf } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
 import { type Head, joinedLength } from '../../../protocols/envelope/header/head.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -56,7 +56,6 @@ class OrderedRun implements OrderedMessage {
       const delivered = this.#audience.deliverRun(producer, topic, this.#messages, this.#view, this.#heads)
       this.#host.stats.delivered += delivered
     }
-    if (!this.#view) this.#host.onRelieved()
   }
 
   /** Still delivered: the subscription may be newer than the publication, in which case nothing waited for it. */
@@ -77,8 +76,6 @@ export class PublicationDispatcher {
   readonly #admission: Pick<TopicAuthorizer, 'mayDeliver'>
   readonly #overtaking = new Overtaking()
   readonly #overtaken: (publisher: string) => void
-  /** Called when a held-back message is delivered. */
-  onRelieved: () => void = () => {}
 
   constructor(
     order: CausalDriver | undefined,
@@ -94,15 +91,9 @@ export class PublicationDispatcher {
 
   /** Whether a run is still in its publisher's order. Reports one that is not. */
   isInOrder({ way, producer, topic }: PublicationSource, position: PublisherPosition): boolean {
-    if (way === DeliveryPath.reliable) return true
     if (this.#overtaking.admit(producer, topic, way === DeliveryPath.broadcast, position)) return true
     this.#overtaken(producer)
     return false
-  }
-
-  /** Whether an at-least-once message from the publisher awaits its causal dependencies. */
-  holds(publisher: string): boolean {
-    return this.#order?.holdsReliable(publisher) === true
   }
 
   /**
@@ -165,7 +156,7 @@ export class PublicationDispatcher {
     timestamp?: number
   ): OrderedRun {
     const { kind, stamp } = decodeStamp(block)
-    if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.reliable && isDualPath(kind))) {
+    if (deliveryPathOf(kind) !== way) {
       throw new MeshError(
         'ERR_MALFORMED',
         `A publication with destination kind ${kind} arrived on delivery path ${way}.`

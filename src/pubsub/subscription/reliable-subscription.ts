@@ -1,27 +1,25 @@
-/** An at-least-once subscription, fed by publishers' streams or by logs. */
+/** An at-least-once subscription, fed from the logs of publishers and of consensus groups. */
 
+import { type Head, join, joinedLength } from '../../../protocols/envelope/header/head.ts'
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { describeThrown, MeshError } from '../../../protocols/errors.ts'
-import { BoundedSet, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { plural } from '../../base/plural.ts'
 import type { Timer } from '../../base/ports.ts'
 import { PROBE_INTERVAL_MS } from '../../routing/core/failure-streak.ts'
-import { missing, missingFor } from '../common/gaps.ts'
-import { isOrdered } from '../common/options.ts'
+import { type GapReason, missingFor } from '../common/gaps.ts'
+import type { PubSubLimits } from '../common/limits.ts'
+import { isOrdered, readsLogs } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { SteadyClock } from '../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress } from '../common/types.ts'
 import type { Settled } from '../core/queue-types.ts'
-import { MAX_GROWTH, type Reader, weightOf } from '../core/waits.ts'
 import { type BacklogIterator, STORED } from './backlog.ts'
-import type { Backpressure, PressureSource } from './backpressure.ts'
 import { type Lease, LeaseQueue } from './core/lease-queue.ts'
 import { PostponedQueue } from './core/postponed-queue.ts'
 import { RetrySchedule } from './core/retry-schedule.ts'
-import { type Shed, SheddingPolicy } from './core/shedding.ts'
-import type { Feed, Settling } from './feed.ts'
+import type { EntrySource, Feed, Settling } from './feed.ts'
 import type { Failure, HandlerLoop } from './handler-loop.ts'
 import type { MessageFilterComponents } from './message-filter.ts'
 import { type GapNotice, OpenSubscription, type SubscribeRequest } from './open-subscription.ts'
@@ -29,11 +27,15 @@ import { type GapNotice, OpenSubscription, type SubscribeRequest } from './open-
 export interface ReliableSubscriptionComponents extends MessageFilterComponents {
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
   readonly steady: SteadyClock
-  /** Backpressure that lasts as long as the subscription makes progress. */
-  readonly pressure: Backpressure
+  readonly limits: Pick<PubSubLimits, 'stall'>
+  readonly stopped: AbortSignal
 }
 
 export interface ReliableIterator extends BacklogIterator, HandlerLoop {
+  /** Returns the next message if one is queued. It saves a wrapper the promise of `next`. */
+  poll(): Message | undefined
+  /** Leaves the current message for the next loop, because its keys are out of reach. */
+  release(): void
   /** Acknowledges the current message without starting the next. */
   decline(): void
   /**
@@ -56,8 +58,17 @@ interface Gap {
   size?: number
 }
 
-/** The weight of a stream's window of small messages, which a publisher may send after the queue has become full. */
-const IN_FLIGHT_WEIGHT = 4 * 2 ** 20
+/**
+ * What the queue takes beyond its limit: entries that were on their way when it filled up, and the backlogs of stopping
+ * publishers. Each message counts with the memory of its objects.
+ */
+const MAX_EXCESS_BYTES = 128 * 2 ** 20
+const MESSAGE_OVERHEAD_BYTES = 256
+/** The entries in a queue of this length no longer count against their logs. */
+const SHORT_QUEUE = 32
+/** A loop that has asked for nothing from a full queue for this long has stopped reading. */
+const IDLE_MS = 30_000
+const FINISH_POLL_MS = 100
 /** How often a handler with a free slot checks whether waiting messages fill its queue. */
 const BLOCKED_POLL_MS = 1_000
 
@@ -68,6 +79,9 @@ type Item = (QueuedPublication | Gap) & {
   backlogSince?: number
   /** Notified when the item is settled. */
   feed?: Settling | undefined
+  /** Set if it is an entry of a publisher's log. */
+  source?: EntrySource
+  sequence?: number
   /** Set if it replays a dead letter. */
   settled?: Settled
 }
@@ -75,23 +89,22 @@ type Item = (QueuedPublication | Gap) & {
 /** The item that an iterator returned last. */
 interface Loop {
   held: Lease<Item> | undefined
+  /** A gap that `poll` has come across. */
+  error?: MeshError | undefined
 }
 
 /**
- * A message stays in the in-memory queue until the loop that received it asks for the next. Log-based subscriptions
- * then report it to their `feed`.
+ * A message stays in the in-memory queue until the loop that received it asks for the next. If it has an `offset`,
+ * its feed is then told. A full queue pauses the cursors, and the backlog waits in the logs.
  *
  * Invariant: loops wait only while the queue has nothing to deliver.
  */
-export class ReliableSubscription extends OpenSubscription<Loop> implements PressureSource {
+export class ReliableSubscription extends OpenSubscription<Loop> {
   readonly paced = true
   readonly acknowledges = true
   /** In steady time. */
   readonly created: number
-  /** The announcement number of the pattern, or 0 before it is announced. */
-  interest = 0
-  consumed = 0
-  /** Set if the subscription reads publishers' logs. */
+  /** Set once the subscription reads the publishers' logs. */
   feed: Feed | undefined
   replicated: ReplicatedFeed | undefined
   /** Set if another process takes over the position. It is given the last cursor writes to wait for. */
@@ -99,87 +112,91 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   readonly #components: ReliableSubscriptionComponents
   readonly #queue: LeaseQueue<Item>
   readonly #unopened: PostponedQueue<Item>
-  readonly #shedding = new SheddingPolicy()
-  readonly #publishers = new BoundedSet<string>(MAX_TRACKED_PEERS)
   /** The number of loops that are working on a message. */
   #working = 0
-  /** When a loop last took a message from the full queue. */
-  #takenAt = 0
+  /** When a loop last asked for a message, in monotonic ms. */
+  #askedAt: number
+  /** The last loop has ended, and no other has begun. */
+  #isLeft = false
+  #idleTimer: Timer | undefined
+  /** Whether the feed knows that the queue is full. */
+  #wasFull = false
   /** Set if a handler reads the subscription. */
   #retries: RetrySchedule<Item> | undefined
   #retryTimer: Timer | undefined
   #isFailing = false
   #blockedTimer: Timer | undefined
   #isBlocked = false
-  #latestPublisher = ''
   #queuedGaps = 0
   #forgotten: Promise<void> | undefined
-  /** Set by `finishBacklog`. The subscription takes no new messages, and closes once its queue is empty. */
+  /** Set by `finishBacklog`. The subscription takes no new entries from publishers, and closes once nothing is `unhandled`. */
   #emptied: PromiseWithResolvers<void> | undefined
 
   constructor(request: SubscribeRequest, components: ReliableSubscriptionComponents) {
     super(request, components)
     this.created = components.steady.now()
+    this.#askedAt = components.clock.monotonic()
     this.#components = components
     this.#queue = new LeaseQueue(request.limits)
     this.#unopened = new PostponedQueue(this.#queue, this.capacity)
   }
 
-  get appliesBackpressure(): boolean {
-    return this.#queue.pressed && !this.#shedding.active
+  /** Whether the publisher's cursor must pause. */
+  isFullFor(publisher: string): boolean {
+    return this.#queue.pressed || (!this.#unopened.idle && this.#unopened.isFull && this.#unopened.has(publisher))
   }
 
-  get headroom(): number {
-    const inFlight = IN_FLIGHT_WEIGHT * this.#components.pressure.heldBy(this).size
-    return Math.max(0, MAX_GROWTH * this.capacity.bytes + inFlight - weightOf(this.#queue.bytes, this.#queue.length))
+  get isBacklogged(): boolean {
+    return this.#queue.pressed || this.#queue.length > this.#shortQueue
   }
 
-  get reader(): Reader {
-    const publishers = this.#components.pressure.heldBy(this)
-    return {
-      agent: this.owner,
-      handler: this.policy?.id,
-      workingSince: this.#working > 0 ? this.#takenAt : undefined,
-      publishers
-    }
+  /** A handler may publish to itself, so it must not release more than it has finished. What a filter rejects is never finished. */
+  get #shortQueue(): number {
+    return this.policy === undefined || this.selective ? SHORT_QUEUE : 1
   }
 
-  /** Its handler waits for consumers that are making progress. That counts as progress here and further upstream. */
-  advanced(): void {
-    this.consumed++
-    this.#shedding.settled()
+  get isOverfull(): boolean {
+    return this.#queue.bytes + this.#queue.length * MESSAGE_OVERHEAD_BYTES > this.capacity.bytes + MAX_EXCESS_BYTES
   }
 
-  /**
-   * Queues a message, or returns false. `bytes` are shared and immutable. A message with an `offset` was fetched on
-   * credit, so it causes no backpressure.
-   */
-  offer(
-    publisher: string,
+  /** Whether its loops have stopped reading. A handler never has, because each run has a time limit. */
+  get isIdle(): boolean {
+    return this.policy === undefined && !this.#hasAskedWithin(IDLE_MS)
+  }
+
+  #hasAskedWithin(ms: number): boolean {
+    return !this.#isLeft && this.#components.clock.monotonic() - this.#askedAt < ms
+  }
+
+  /** Whether it is closing, and takes no new publications. */
+  get isFinishing(): boolean {
+    return this.isClosed || (this.finishing ?? this.#emptied) !== undefined
+  }
+
+  get finishesBacklog(): boolean {
+    return !this.isClosed && this.finishing === undefined && this.#emptied !== undefined
+  }
+
+  /** Queues an entry of a publisher's log, or returns false. `bytes` are shared and immutable. */
+  offerEntry(
+    source: EntrySource,
+    sequence: number,
     topic: string,
     bytes: Uint8Array,
-    offset?: LogOffset,
-    feed: Settling | undefined = this.feed
+    head: Head | undefined,
+    offset: LogOffset | undefined,
+    backlogSince: number
   ): boolean {
-    if (this.isClosed || this.#emptied !== undefined) return false
+    if (this.isClosed) return false
     this.counts.received++
-    const publication = { publisher, topic, bytes }
-    if (publisher !== this.#latestPublisher) this.#publishers.add((this.#latestPublisher = publisher))
-    if (this.filter.refuses(publication)) return this.#unreadable(publication, offset, feed)
-    return this.#receive(publication, offset, feed)
-  }
-
-  /** Whether the publisher is known to publish on the pattern. */
-  hasReceivedFrom(publisher: string): boolean {
-    return this.#publishers.has(publisher)
+    const { publisher } = source
+    const feed = this.feed!.source
+    const item = { publisher, topic, bytes, head, owned: false, offset, backlogSince, feed, source, sequence }
+    return this.filter.refuses(item) ? this.#unreadable(item) : this.#receive(item)
   }
 
   /** Queues a gap notice in place of an unreadable message. Returns whether the notice will settle its offset. */
-  #unreadable(
-    { publisher, bytes }: QueuedPublication,
-    offset: LogOffset | undefined,
-    feed: Settling | undefined
-  ): boolean {
+  #unreadable({ publisher, bytes, offset, feed }: Item & QueuedPublication): boolean {
     const reason = this.filter.takeFailure()
     const gap = reason && this.noteGap(publisher, reason, 1)
     if (gap === undefined) return false
@@ -188,40 +205,44 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     return offset !== undefined
   }
 
-  #receive(publication: QueuedPublication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
-    const { publisher, topic, bytes } = publication
-    if (this.filter.admit(publication) === false) return this.#unreadable(publication, offset, feed)
-    if (offset === undefined && this.#sheds) {
-      this.#drop(publisher, this.#shedding.drop(publisher))
-      return false
+  #receive(item: Item & QueuedPublication): boolean {
+    if (this.filter.admit(item) === false) return this.#unreadable(item)
+    this.#queue.push(item, joinedLength(item.head, item.bytes))
+    if (this.waiting.length > 0) this.#serve()
+    if (this.#queue.pressed && !this.#wasFull) {
+      this.#wasFull = true
+      if (this.policy === undefined) this.#watchIdle()
     }
-    const backlogSince = offset === undefined ? this.#components.pressure.retainedSince() : STORED
-    this.#queue.push({ publisher, topic, bytes, offset, backlogSince, feed }, bytes.length)
-    this.#serve()
-    if (offset === undefined && this.appliesBackpressure) this.#components.pressure.press(publisher, this)
     return true
   }
 
-  /** A stalled handler may be waiting for its publishers in a way that no probe can follow, so its queue grows first. */
-  get #sheds(): boolean {
-    return this.#shedding.active && (this.policy === undefined || this.#shedding.hasDropped || this.headroom === 0)
+  /** Tells the feed when the loops have left a full queue unread for too long. */
+  #watchIdle(): void {
+    const { clock } = this.#components
+    if (this.#emptied !== undefined) return
+    this.#idleTimer?.cancel()
+    this.#idleTimer = clock.after(Math.max(1, this.#askedAt + IDLE_MS - clock.monotonic()), () => {
+      this.review()
+      if (this.full && !this.isIdle) this.#watchIdle()
+    })
   }
 
-  /** Like `offer`, with the access check that log entries need. */
-  offerLogged(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed?: Settling): boolean {
-    return (
-      this.#components.admission.mayDeliver(publisher, topic, bytes) &&
-      this.offer(publisher, topic, bytes, offset, feed)
-    )
+  /** Tells the feed of a change, and closes the subscription if it has finished its backlog. */
+  review(): void {
+    this.feed?.source.review()
+    // Deferred, because the loop that has settled the last message may be about to wait for the next.
+    if (this.#emptied !== undefined) queueMicrotask(() => void (this.unhandled === 0 && this.finish().catch(() => {})))
   }
 
   offsets(): LogProgress[] {
     const replicated = this.replicated?.offset()
-    return this.feed === undefined ? [] : [...this.feed.offsets(), ...(replicated === undefined ? [] : [replicated])]
+    return this.feed === undefined || !readsLogs(this.request.options)
+      ? []
+      : [...this.feed.source.offsets(), ...(replicated === undefined ? [] : [replicated])]
   }
 
   override unfetched(): number {
-    return (this.feed?.unfetched() ?? 0) + (this.replicated?.offset()?.unfetched ?? 0)
+    return (this.feed?.source.unfetched() ?? 0) + (this.replicated?.offset()?.unfetched ?? 0)
   }
 
   /** What the queue can still take. */
@@ -243,9 +264,9 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   }
 
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed: Settling): boolean {
-    if (this.isClosed || this.#emptied !== undefined) return false
+    if (this.isClosed) return false
     this.counts.received++
-    return this.#receive({ publisher, topic, bytes }, offset, feed)
+    return this.#receive({ publisher, topic, bytes, offset, backlogSince: STORED, feed })
   }
 
   gapOrdered(gap: GapNotice, offset?: LogOffset, feed?: Settling): void {
@@ -254,31 +275,15 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     this.#serve()
   }
 
-  /** Queues a gap notice for unavailable entries up to `offset`. Some may not have matched the pattern. */
-  missed(offset: LogOffset, messages: number, feed: Settling | undefined = this.feed): void {
-    const { publisher, sequence } = offset
-    this.gapOrdered(
-      () => missing(publisher, `${messages} log entries before sequence number ${sequence + 1}`, { messages }),
-      offset,
-      feed
-    )
+  /** Queues a gap notice for the entries of a publisher's log up to `offset`. Some may not have matched the pattern. */
+  missed(publisher: string, reason: GapReason, messages: number, offset: LogOffset | undefined): void {
+    if (offset === undefined) this.gap(publisher, reason, messages)
+    else this.gapOrdered(() => missingFor(publisher, reason, messages), offset, this.feed!.source)
   }
 
   #pushGap(item: Item): void {
     this.#queuedGaps++
     this.#queue.push(item, 0)
-  }
-
-  overrun(): boolean {
-    return this.#shedding.overrun()
-  }
-
-  /** The first message shed from a publisher queues a gap notice. Later ones only increase its count. */
-  #drop(publisher: string, shed: Shed | undefined): void {
-    this.counts.dropped++
-    if (shed === undefined) return
-    const gap = () => missing(publisher, `${shed.messages} did not fit in the queue`, { messages: shed.messages })
-    this.#pushGap({ gap, offset: undefined })
   }
 
   #serve(): void {
@@ -300,15 +305,18 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
       else {
         loop.held = lease
         this.#working++
-        if (this.full) this.#takenAt = this.#components.clock.monotonic()
-        if (item.feed === this.feed || (item.feed === this.replicated && this.feed !== undefined))
-          this.position = item.offset ?? this.position
+        if (this.policy === undefined) this.#askedAt = this.#components.clock.monotonic()
+        if (item.offset !== undefined && this.#hasPosition(item)) this.position = item.offset
         if (attempts > 1) this.counts.redelivered++
         else this.counts.delivered++
       }
       if (next !== undefined) return next
     }
     return undefined
+  }
+
+  #hasPosition({ feed }: Item): boolean {
+    return (feed === this.feed?.source || feed === this.replicated) && readsLogs(this.request.options)
   }
 
   #lease(): Lease<Item> | undefined {
@@ -335,7 +343,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   #checkBlocked(retries: RetrySchedule<Item>): void {
     const isIdle = this.waiting.length > 0 && retries.isHolding
     if (isIdle) this.#queue.relax()
-    const isBlocked = (isIdle || this.#isBlocked) && (this.full || this.feed?.lacksCredit() === true)
+    const isBlocked = (isIdle || this.#isBlocked) && this.full
     if (isBlocked) this.#watchBlocked()
     if (isBlocked !== this.#isBlocked) {
       this.#isBlocked = isBlocked
@@ -356,7 +364,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   /** In total order, a topic without a key is one sequence. */
   #keyOf(item: Item): string | undefined {
     try {
-      const message = 'gap' in item ? undefined : this.#components.codec.header(item.bytes, item.publisher)
+      const message = 'gap' in item ? undefined : this.#components.codec.header(item.bytes, item.publisher, item.head)
       return message?.routing?.key ?? (message && isOrdered(message) ? message.routing?.topic : undefined)
     } catch {
       // It is counted as malformed when it is read.
@@ -366,7 +374,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
 
   replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
     this.counts.received++
-    this.#queue.push({ publisher, topic, bytes, offset: undefined, feed: this.feed, settled }, bytes.length)
+    this.#queue.push({ publisher, topic, bytes, offset: undefined, feed: this.feed?.source, settled }, bytes.length)
     this.#serve()
   }
 
@@ -374,13 +382,19 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   async #end(loop: Loop, failure: Failure | undefined): Promise<void> {
     const lease = loop.held
     if (lease === undefined || this.isClosed) return
-    const { bytes, offset, feed, settled } = lease.item as Item & QueuedPublication
+    const { bytes, head, offset, feed, settled } = lease.item as Item & QueuedPublication
     const now = this.#components.clock.monotonic()
     if (this.#retries!.ended(lease, failure, now)) this.#release(loop)
     else {
       if (failure !== undefined) {
         const cursor = offset && feed === this.replicated ? { after: offset.sequence, run: offset.epoch } : undefined
-        if (!(await this.policy!.giveUp({ bytes, cursor }, this.#finalError(failure, lease.attempts), lease.attempts)))
+        if (
+          !(await this.policy!.giveUp(
+            { bytes: join(head, bytes), cursor },
+            this.#finalError(failure, lease.attempts),
+            lease.attempts
+          ))
+        )
           return
       }
       settled?.(failure && 'dead-lettered')
@@ -405,12 +419,16 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     this.#components.emit({ kind: 'subscription-failing', owner, pattern, reason: 'failing', released: !isFailing })
   }
 
-  /** A publisher's log from a release up to 0.5.0 can have copies of replicated publications, which are skipped. */
+  /**
+   * A publisher's log has copies of totally ordered publications for its queue groups, and one from a release up to 0.5.0
+   * has copies of replicated ones. Both are skipped.
+   */
   #read(item: Item & QueuedPublication): Message | MeshError | undefined {
     const message = this.filter.read(item)
     const failure = message === undefined ? this.filter.takeFailure() : undefined
     if (failure !== undefined) return missingFor(item.publisher, failure, 1)
-    if (message?.guarantee?.replicated !== true || item.feed === this.replicated || item.settled) return message
+    const isCopy = message !== undefined && (message.guarantee?.replicated === true || isOrdered(message))
+    if (!isCopy || item.feed !== this.feed?.source || item.settled) return message
     this.counts.received--
     return undefined
   }
@@ -430,35 +448,55 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
 
   #settle(lease: Lease<Item>): void {
     this.#queue.acknowledge(lease)
-    this.consumed += weightOf(lease.bytes)
     this.#retries?.finished(lease)
     const { item } = lease
     item.settled?.('dropped')
+    if (item.source !== undefined) item.source.lastFinished = Math.max(item.source.lastFinished, item.sequence!)
     if ('gap' in item) this.#queuedGaps--
     if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? item.size : item.bytes.length)
-    this.#shedding.settled()
     this.#relieve()
-    // Deferred, because the loop that has settled the message may be about to wait for the next.
-    if (this.#emptied !== undefined && this.unhandled === 0) queueMicrotask(() => this.finish().catch(() => {}))
+    if (this.#emptied !== undefined) this.review()
   }
 
+  /** A loop may be the caller of the stop, so it counts only while it goes on reading, and without its current message. */
   override get unhandled(): number {
-    return this.#retries !== undefined && this.feed === undefined && !this.#isReplicated ? this.queued().queued : 0
-  }
-
-  get #isReplicated(): boolean {
-    return this.request.options.durable === 'replicated'
+    const { queued } = this.queued()
+    if (this.feed === undefined || this.isClosed) return 0
+    const left =
+      this.feed.source.unrepeatable(queued) +
+      (this.request.options.durable ? 0 : (this.replicated?.offset()?.unfetched ?? 0))
+    if (this.#retries !== undefined) return left
+    const isReading = this.#working + this.waiting.length > 0 && this.#hasAskedWithin(this.#components.limits.stall)
+    return isReading ? Math.max(0, left - this.#working) : 0
   }
 
   override finishBacklog(): Promise<void> {
     if (this.unhandled === 0) return this.finish()
-    return (this.#emptied ??= Promise.withResolvers()).promise
+    if (this.#emptied === undefined) {
+      this.#emptied = Promise.withResolvers()
+      this.#pollFinished()
+    }
+    return this.#emptied.promise
+  }
+
+  /** A loop may stop reading, and the rest of a backlog may turn out not to match. */
+  #pollFinished(): void {
+    this.review()
+    this.#idleTimer?.cancel()
+    this.#idleTimer = this.#components.clock.after(FINISH_POLL_MS, () => this.#pollFinished())
+  }
+
+  override finish(): Promise<void> {
+    const finished = super.finish()
+    if (!this.isClosed) this.feed?.source.review()
+    return finished
   }
 
   #relieve(): void {
+    if (this.#wasFull || this.#queue.length >= this.#shortQueue) this.feed?.source.progressed()
     if (this.#queue.pressed) return
-    this.#shedding.end()
-    this.#components.pressure.release(this)
+    if (this.#wasFull) this.feed?.source.review()
+    this.#wasFull = false
     this.onCapacity?.()
     this.replicated?.relieved()
   }
@@ -469,6 +507,8 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
       this.#retries ??= new RetrySchedule(this.#queue, (item) => this.#keyOf(item), this.policy.maxRetries)
     return {
       next: () => this.#ask(loop),
+      poll: () => this.#poll(loop),
+      release: () => this.#giveBack(loop),
       return: () => this.#leave(loop),
       postpone: () => this.#postpone(loop),
       decline: () => this.#acknowledge(loop),
@@ -496,68 +536,93 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
       this.#unopened.end(publisher)
       notify(true)
       this.#serve()
+      this.review()
     }
   }
 
-  /** If the item's publisher is postponed, stores or sheds the item and returns true. */
+  /** If the item's publisher is postponed, stores the item and returns true. */
   #setsAside(lease: Lease<Item>): boolean {
     const publisher = this.#unopened.idle ? undefined : this.#postponable(lease)
     if (publisher === undefined || !this.#unopened.has(publisher)) return false
-    // Log entries are already bounded by credit.
-    if (lease.item.offset !== undefined || this.#unopened.fits(lease)) {
-      this.#unopened.add(publisher, lease)
-      this.#relieve()
-    } else {
-      this.#drop(publisher, this.#unopened.shed.add(publisher))
-      this.#settle(lease)
-    }
+    this.#unopened.add(publisher, lease)
+    this.#relieve()
+    if (this.#unopened.isFull) this.review()
     return true
   }
 
   /** The item's publisher, unless it is a gap notice or comes from a consensus group. */
   #postponable({ item }: Lease<Item>): string | undefined {
-    return item.feed === this.feed && !('gap' in item) ? item.publisher : undefined
+    return item.feed === this.feed?.source && !('gap' in item) ? item.publisher : undefined
+  }
+
+  #poll(loop: Loop): Message | undefined {
+    if (this.isClosed || this.finishing !== undefined || loop.error !== undefined) return undefined
+    const wasIdle = this.#wasFull && this.isIdle
+    this.#isLeft = false
+    const next = this.#next(loop)
+    if (wasIdle) {
+      this.#watchIdle()
+      this.review()
+    }
+    if (!(next instanceof MeshError)) return next
+    loop.error = next
+    return undefined
   }
 
   #ask(loop: Loop): Promise<IteratorResult<Message>> {
+    const value = this.#poll(loop)
+    if (value !== undefined) return Promise.resolve({ done: false, value })
+    const { error } = loop
+    loop.error = undefined
+    if (error !== undefined) return Promise.reject(error)
     if (this.isClosed) return this.afterClose()
-    if (this.finishing !== undefined) {
-      this.#acknowledge(loop)
-      return this.#leave(loop)
-    }
-    const next = this.#next(loop)
-    if (next instanceof MeshError) return Promise.reject(next)
-    if (next !== undefined) return Promise.resolve({ done: false, value: next })
-    return this.waiting.wait(loop)
+    if (this.finishing === undefined) return this.waiting.wait(loop)
+    this.#acknowledge(loop)
+    return this.#leave(loop)
+  }
+
+  #giveBack(loop: Loop): void {
+    const held = this.#release(loop)
+    if (held !== undefined) this.#queue.giveBack(held)
   }
 
   #leave(loop: Loop): Promise<IteratorResult<Message>> {
-    const held = this.#release(loop)
+    if (this.redelivers) this.#giveBack(loop)
+    else this.#acknowledge(loop)
     this.waiting.leave(loop)
-    if (held !== undefined) {
-      this.#queue.giveBack(held)
-      this.#serve()
-    }
+    this.#serve()
+    this.#isLeft = this.#working + this.waiting.length === 0
+    if (!this.isClosed) this.review()
     if (this.finishing !== undefined && !this.busy) this.close().catch(() => {})
     return Promise.resolve({ done: true, value: undefined })
   }
 
   protected release(): Promise<void> {
-    const { queued: count } = this.queued()
-    if (this.#retries !== undefined && this.feed === undefined && count > 0) {
-      const message = `The subscription to "${this.pattern}" closed before its handler had finished them. Use "durable" to keep them.`
-      this.#components.emit({ kind: 'dropped', agent: this.owner, peer: '', code: 'ERR_ABORTED', message, count })
-    }
+    this.#reportUnread()
+    this.#idleTimer?.cancel()
     this.#retryTimer?.cancel()
     this.#blockedTimer?.cancel()
     this.#retries = undefined
     this.#queue.clear()
     this.#queuedGaps = 0
     this.request.closed(this)
-    this.#components.pressure.release(this)
     const saved = this.#save()
     this.#emptied?.resolve(saved)
     return this.handOver?.(saved) ?? saved
+  }
+
+  /** A loop that `close()` or a stop has not waited for is told by the stop only, because `close()` is its own choice. */
+  #reportUnread(): void {
+    const { emit, stopped } = this.#components
+    const count = this.feed?.source.unrepeatable(this.queued().queued) ?? 0
+    if (this.#retries !== undefined && count > 0) {
+      const message = `The subscription to "${this.pattern}" closed before its handler had finished them. Use "durable" to keep them.`
+      emit({ kind: 'dropped', agent: this.owner, peer: '', code: 'ERR_ABORTED', message, count })
+    } else if ((stopped.aborted || this.#emptied) && this.#working > 0 && count > this.#working) {
+      const messages = count - this.#working
+      const message = `The subscription to "${this.pattern}" was stopped before its loop had read ${plural(messages, 'publication')}.`
+      this.failNext(new MeshError('ERR_GAP', message, { details: { reason: 'closed', messages } }))
+    }
   }
 
   /** Saves both cursors, even if one write fails. */

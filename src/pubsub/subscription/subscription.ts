@@ -6,7 +6,6 @@ import { BoundedQueue } from '../../base/core/flow/bounded-queue.ts'
 import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/flow/overflow.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { SubscribeOptions, SubscriptionOverflow } from '../common/types.ts'
-import { type Reader, weightOf } from '../core/waits.ts'
 import { type BacklogIterator, STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import type { MessageFilterComponents } from './message-filter.ts'
@@ -53,7 +52,6 @@ const MAX_PARKED = 65_536
 export class LocalSubscription extends OpenSubscription implements PressureSource {
   readonly acknowledges = false
   readonly busy = false
-  consumed = 0
   readonly #overflow: NonNullable<SubscribeOptions['overflow']>
   readonly #rules: OverflowRules
   readonly #id = ++serial
@@ -68,8 +66,6 @@ export class LocalSubscription extends OpenSubscription implements PressureSourc
   /** Its value when the latest message was taken. */
   #takenSince = STORED
   #overrun = false
-  /** When a loop last took a message while the queue applied backpressure. */
-  #takenAt = 0
 
   constructor(request: SubscribeRequest, components: SubscriptionComponents) {
     super(request, components)
@@ -90,21 +86,6 @@ export class LocalSubscription extends OpenSubscription implements PressureSourc
   /** Whether it is applying backpressure. */
   get appliesBackpressure(): boolean {
     return this.#rules.backpressure && this.#queue.pressed && !this.#overrun
-  }
-
-  get headroom(): number {
-    const { bytes, length } = this.#parked
-    return Math.max(0, Math.min(this.capacity.bytes - bytes, weightOf(0, MAX_PARKED - length)))
-  }
-
-  get reader(): Reader {
-    const publishers = this.#components.pressure.heldBy(this)
-    return {
-      agent: this.owner,
-      handler: this.policy?.id,
-      workingSince: this.counts.delivered > 0 ? this.#takenAt : undefined,
-      publishers
-    }
   }
 
   get paced(): boolean {
@@ -221,9 +202,8 @@ export class LocalSubscription extends OpenSubscription implements PressureSourc
     )
   }
 
-  overrun(): boolean {
+  overrun(): void {
     this.#overrun = true
-    return true
   }
 
   #read(item: Queued): Message | undefined {
@@ -235,7 +215,7 @@ export class LocalSubscription extends OpenSubscription implements PressureSourc
 
   #take(): Message | undefined {
     for (let item = this.#next(); item !== undefined; item = this.#next()) {
-      if (this.#rules.backpressure) this.#relieve(item)
+      if (this.#rules.backpressure) this.#relieve()
       const message = this.#read(item)
       if (message !== undefined) return message
     }
@@ -248,14 +228,10 @@ export class LocalSubscription extends OpenSubscription implements PressureSourc
     return item
   }
 
-  #relieve(taken: Queued): void {
-    this.consumed += weightOf(sizeOf(taken))
+  #relieve(): void {
     while (this.#parked.length > 0 && this.#queue.push(this.#parked.peek()!, sizeOf(this.#parked.peek()!)))
       this.#parked.shift()
-    if (this.#queue.pressed) {
-      this.#takenAt = this.#components.clock.monotonic()
-      return
-    }
+    if (this.#queue.pressed) return
     this.#overrun = false
     this.#components.pressure.release(this)
     this.onCapacity?.()

@@ -1,5 +1,6 @@
 /** A segmented append-only log with group commit. */
 
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../../base/ports.ts'
 import { closedError, corruptError, storageError } from '../errors.ts'
 import type { StorageReport, WriteKind } from '../types.ts'
@@ -26,7 +27,7 @@ export interface LogOptions {
   /** Called before waiters resume. The group that ends with record `last` starts at offset `base` of `segment`. */
   readonly onWritten?: ((segment: Segment, base: number, last: number) => void) | undefined
   /** Called before waiters are rejected. All records above `last` have been discarded. */
-  readonly onFailed?: ((last: number) => void) | undefined
+  readonly onFailed?: ((last: number, error: MeshError) => void) | undefined
 }
 
 const ignore = (): void => {}
@@ -306,8 +307,8 @@ export class SegmentLog {
       await this.#begin(this.#written + 1).catch(ignore)
     }
     this.#last = this.#written
-    this.#options.onFailed?.(this.#written)
     const error = storageError('cannot write to the data folder', cause)
+    this.#options.onFailed?.(this.#written, error)
     this.#inFlight.end(error)
     this.#open.end(error)
   }

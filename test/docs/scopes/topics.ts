@@ -1,6 +1,5 @@
 import type { Agent } from '../../../src/index.ts'
 
-export declare const ledger: Agent
 export declare const shop: Agent
 export declare const crawler: Agent
 export declare function show(price: unknown): void

@@ -202,7 +202,7 @@ describe('the exchange of large views', () => {
 
   it('is crowded only while it has a member whose entries have not fitted', () => {
     const { network, a, b } = pair(3)
-    const oversized = { ...itemOf(9), entries: [{ key: 'a', version: 1, value: 'x'.repeat(9 * 2 ** 20) }] }
+    const oversized = { ...itemOf(9), entries: [{ key: 'a', version: 1, value: 'x'.repeat(17 * 2 ** 20) }] }
     plant(a, network.now, [oversized])
     network.run(100_000)
     assert.ok(a.machine.crowded)

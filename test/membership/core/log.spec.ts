@@ -71,7 +71,7 @@ describe('entry log', () => {
 describe('the bounds of an entry log', () => {
   it('evict the oldest tombstones and force a full transfer for older peers', () => {
     const log = new EntryLog()
-    const most = 32_768
+    const most = 81_920
     for (let version = 1; version <= most + 10; version++) log.put({ key: `k${version}`, value: undefined, version }, 0)
     const left = [...log.since(0)]
     assert.deepEqual([left.length, left[0]?.version, log.floor], [most, 11, 10])

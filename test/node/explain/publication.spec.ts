@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import type { KeyValueGroup, Node } from '../../../src/index.ts'
+import type { KeyValueGroup, Node, SubscribeOptions } from '../../../src/index.ts'
 import { withMesh } from '../../agent/fixtures.ts'
 
 const TOPIC = 'orders.new'
 
-async function subscribe(node: Node, options = {}): Promise<void> {
+async function subscribe(node: Node, options: SubscribeOptions = { delivery: 'at-most-once' }): Promise<void> {
   const agent = await node.agent('reader')
   await agent.subscribe('orders.*', options).ready
 }
@@ -52,6 +52,17 @@ describe('explaining a publication', () => {
           [String(far!.peerId), 'direct', 'at-least-once']
         ]
       )
+    })
+  })
+
+  it('names at-least-once delivery until a subscriber requests less', async () => {
+    await withMesh({ nodes: 2 }, async (mesh) => {
+      const [near, far] = mesh.nodes
+      const guarantee = () => near!.explain({ data: 1 }, { topic: TOPIC }).guarantee.chosen
+      await subscribe(far!, {})
+      assert.equal(guarantee(), 'at-least-once')
+      await subscribe(near!, { overflow: 'drop-oldest' })
+      assert.equal(guarantee(), 'at-most-once')
     })
   })
 

@@ -82,33 +82,6 @@ describe('publish-subscribe codec', () => {
     )
   })
 
-  it('carries numbered batches and their acknowledgements', () => {
-    const span = { before: fc.constant(7), last: fc.integer({ min: 7 }), numbers: bytes }
-    const place = { log: count, began: count, interest: count, ...span }
-    const numbered = fc.record(
-      {
-        epoch: count,
-        stream: count,
-        lowest: fc.integer({ min: 1 }),
-        number: count,
-        token: count,
-        ...place,
-        batch: bytes
-      },
-      plain
-    )
-    const taken = fc.record({ epoch: count, stream: count, received: count, taken: count }, plain)
-    fc.assert(
-      fc.property(numbered, taken, (numbered, taken) => {
-        assert.deepEqual(codec.decodeNumbered(codec.encodeNumbered(numbered)), numbered)
-        assert.deepEqual(codec.decodeStreamAck(codec.encodeStreamAck(taken)), taken)
-      })
-    )
-    const log = { log: 1, began: 0, before: 0, last: 1, interest: 1, numbers: new Uint8Array(1) }
-    const none = { epoch: 1, stream: 1, lowest: 0, number: 1, token: 0, ...log, batch: new Uint8Array(1) }
-    assert.throws(() => codec.decodeNumbered(codec.encodeNumbered(none)), { code: 'ERR_MALFORMED' })
-  })
-
   it('survives garbage and every truncation', () => {
     const readers = [
       codec.messagesOf,
@@ -117,9 +90,7 @@ describe('publish-subscribe codec', () => {
       codec.decodeAcknowledgement,
       codec.decodeSync,
       codec.decodeRepair,
-      codec.decodeSkip,
-      codec.decodeNumbered,
-      codec.decodeStreamAck
+      codec.decodeSkip
     ]
     fc.assert(
       fc.property(bytes, (bytes) => {

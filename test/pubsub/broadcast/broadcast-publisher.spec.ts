@@ -17,6 +17,7 @@ import { channelOf } from '../../../src/base/core/topic.ts'
 import { codec, collect, createTestMesh, message, type TestNode } from '../mesh.ts'
 
 const limits = { directFanout: 2, settle: 500 }
+const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 const topic = 'orders.eu'
 const channel = channelOf(topic)
 
@@ -43,7 +44,7 @@ async function packet(
 
 async function wideMesh(count: number, options = {}) {
   const mesh = await createTestMesh(count, { limits, ...options })
-  const subscriptions = mesh.nodes.slice(1).map(({ pubsub }) => pubsub.subscribe('orders.>'))
+  const subscriptions = mesh.nodes.slice(1).map(({ pubsub }) => pubsub.subscribe('orders.>', AT_MOST_ONCE))
   await mesh.world.time.run(Promise.all(subscriptions.map(({ ready }) => ready)), 10_000)
   const read = subscriptions.map(collect)
   await mesh.world.time.advance(3_000)
@@ -126,7 +127,7 @@ describe('broadcast channels', () => {
   it('use links for leading wildcards and new subscribers', async () => {
     const { mesh } = await wideMesh(6)
     const [first, second] = [mesh.nodes[1]!, mesh.nodes[0]!]
-    const wild = first.pubsub.subscribe('*.eu')
+    const wild = first.pubsub.subscribe('*.eu', AT_MOST_ONCE)
     await mesh.world.time.run(wild.ready, 5_000)
     const read = collect(wild)
     await second.pubsub.publish(message(topic, 'x'))

@@ -4,6 +4,8 @@ import { seededRng } from '../../../src/testing/random.ts'
 import { seedTiers } from '../../kit/seed-tiers.ts'
 import { readAll } from '../loops.ts'
 
+type Delivery = 'at-most-once' | 'at-least-once'
+
 const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 8) }, (_, i) => i + 1)
 const NODES = 16
 const PUBLISHERS = 4
@@ -13,7 +15,7 @@ const THINNING_MS = 60_000
 const QUIET_MS = 3_000
 
 /** Most nodes subscribe at once, so gossip about them is paced and the publishers learn of them after `ready`. */
-async function scenario(seed: number, { skew = 0, restart = false } = {}): Promise<void> {
+async function scenario(seed: number, delivery: Delivery, { skew = 0, restart = false } = {}): Promise<void> {
   const { random } = seededRng(`sparse ${seed}`)
   const nodes = Array.from({ length: NODES }, () => ({ overlay: { type: 'hyparview' as const } }))
   await using mesh = await createMesh({ nodes, seed, latency: [1, 20] })
@@ -36,7 +38,7 @@ async function scenario(seed: number, { skew = 0, restart = false } = {}): Promi
   }
 
   const subscribed = mesh.nodes.map(async (node, i) => {
-    const subscription = (await node.agent(`listener-${i}`)).subscribe('news')
+    const subscription = (await node.agent(`listener-${i}`)).subscribe('news', { delivery })
     await subscription.ready
     return subscription
   })
@@ -52,19 +54,21 @@ async function scenario(seed: number, { skew = 0, restart = false } = {}): Promi
   }
 }
 
-describe('a new subscription in a sparse overlay gets every later publication in order, and no earlier one', function () {
-  this.timeout(300_000)
-  for (const { seeds, label } of seedTiers(SEEDS, 1)) {
-    it(`before its publishers know it ${label}`, async () => {
-      for (const seed of seeds) await scenario(seed)
-    })
+for (const delivery of ['at-most-once', 'at-least-once'] as const) {
+  describe(`a new ${delivery} subscription in a sparse overlay gets every later publication in order, and no earlier one`, function () {
+    this.timeout(300_000)
+    for (const { seeds, label } of seedTiers(SEEDS, 1)) {
+      it(`before its publishers know it ${label}`, async () => {
+        for (const seed of seeds) await scenario(seed, delivery)
+      })
 
-    it(`from publishers with fast and slow clocks ${label}`, async () => {
-      for (const seed of seeds) await scenario(seed, { skew: seed % 2 === 0 ? 5_000 : 10_800_000 })
-    })
+      it(`from publishers with fast and slow clocks ${label}`, async () => {
+        for (const seed of seeds) await scenario(seed, delivery, { skew: seed % 2 === 0 ? 5_000 : 10_800_000 })
+      })
 
-    it(`on a node that has just started ${label}`, async () => {
-      for (const seed of seeds) await scenario(seed, { restart: true })
-    })
-  }
-})
+      it(`on a node that has just started ${label}`, async () => {
+        for (const seed of seeds) await scenario(seed, delivery, { restart: true })
+      })
+    }
+  })
+}

@@ -1,18 +1,13 @@
 import assert from 'node:assert/strict'
 import { TopicCache } from '../../../src/pubsub/core/cache.ts'
-import { InterestTable, readChannels, readInterest } from '../../../src/pubsub/core/interest.ts'
+import { InterestTable, readChannels, readCursorInterest, readInterest } from '../../../src/pubsub/core/interest.ts'
 import { chooseRoute, type Targets } from '../../../src/pubsub/core/route.ts'
 
-const entry = (pattern: string, count = 1, linked = false) => ({
-  pattern,
-  delivery: 'at-most-once' as const,
-  count,
-  linked
-})
+const entry = (pattern: string, count = 1, linked = false) => ({ pattern, count, linked })
 
 describe('interest', () => {
   it('sums up the subscriptions of each peer over all patterns that match', () => {
-    const table = new InterestTable(10)
+    const table = new InterestTable()
     table.set('b', 'subscription/0', entry('orders.*', 2))
     table.set('b', 'subscription/1', entry('orders.>', 3, true))
     table.set('a', 'subscription/0', entry('orders.eu'))
@@ -34,7 +29,7 @@ describe('interest', () => {
   })
 
   it('keeps a pattern that is withdrawn under only one of its keys', () => {
-    const table = new InterestTable(10)
+    const table = new InterestTable()
     table.set('a', '0', entry('x.*', 1))
     table.set('a', '1', entry('x.*', 2, true))
     table.set('a', '1', undefined)
@@ -43,21 +38,32 @@ describe('interest', () => {
     assert.deepEqual([table.match('x.y'), table.patterns], [[], 0])
   })
 
-  it("increments its generation on changes and limits each peer's patterns", () => {
-    const table = new InterestTable(2)
+  it('increments its generation on changes', () => {
+    const table = new InterestTable()
     const before = table.generation
-    assert.ok(table.set('a', '0', entry('x')))
+    table.set('a', '0', entry('x'))
     assert.notEqual(table.generation, before)
-    assert.ok(table.set('a', '1', entry('y')))
-    assert.ok(!table.set('a', '2', entry('z')))
-    assert.ok(table.set('a', '1', entry('y', 9)))
+    table.set('a', '1', entry('y'))
+    table.set('a', '1', entry('y', 9))
     assert.equal(table.patterns, 2)
   })
 
+  it('ignores invalid announcements of cursors', () => {
+    const valid = { pattern: 'a.>', agent: 'audit', name: 'all', kind: 'durable', seeks: true }
+    assert.deepEqual(readCursorInterest(valid), valid)
+    const changes = [
+      { pattern: 'a..b' },
+      { kind: 'other' },
+      { agent: undefined },
+      { name: 5 },
+      { name: 'x'.repeat(1_025) }
+    ]
+    for (const value of [undefined, null, 5, {}, ...changes.map((change) => ({ ...valid, ...change }))])
+      assert.equal(readCursorInterest(value), undefined)
+  })
+
   it('ignores invalid announcements', () => {
-    assert.deepEqual(readInterest({ pattern: 'a.>', count: 2, delivery: 'at-most-once' }), entry('a.>', 2))
-    assert.equal(readInterest({ pattern: 'a', count: 1, delivery: 'at-least-once' })?.delivery, 'at-least-once')
-    assert.equal(readInterest({ pattern: 'a', count: 1, delivery: 'of later' })?.delivery, 'at-most-once')
+    assert.deepEqual(readInterest({ pattern: 'a.>', count: 2 }), entry('a.>', 2))
     for (const value of [
       undefined,
       null,

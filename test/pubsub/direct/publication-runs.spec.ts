@@ -102,24 +102,26 @@ describe('runs of publications', () => {
       assert.throws(() => receive([...messages, ['a', SAME_STAMP]]), { code: 'ERR_MALFORMED' })
   })
 
-  it('reach a default subscription completely and in order, between direct messages', async () => {
-    await using mesh = await meshOf({}, {})
-    const heard: number[] = []
-    const hear = ({ data }: { data: number }) => void heard.push(data)
-    const subscription = (await mesh.nodes[1]!.agent('reader', { receive: hear })).subscribe('numbers')
-    await subscription.ready
-    void (async () => {
-      for await (const message of subscription) hear(message)
-    })()
-    const writer = await mesh.nodes[0]!.agent('writer')
-    for (let i = 0; i < 20_000; i++) {
-      if (i % 5_000 === 4_000) await writer.send('reader', i, { delivery: 'at-most-once', ordering: 'causal' })
-      else await writer.publish('numbers', i)
-    }
-    await until('the last message', () => heard.at(-1) === 19_999)
-    assert.equal(
-      heard.findIndex((number, i) => number !== i),
-      -1
-    )
-  })
+  for (const delivery of ['at-most-once', 'at-least-once'] as const) {
+    it(`reach an ${delivery} subscription completely and in order, between direct messages`, async () => {
+      await using mesh = await meshOf({}, {})
+      const heard: number[] = []
+      const hear = ({ data }: { data: number }) => void heard.push(data)
+      const subscription = (await mesh.nodes[1]!.agent('reader', { receive: hear })).subscribe('numbers', { delivery })
+      await subscription.ready
+      void (async () => {
+        for await (const message of subscription) hear(message)
+      })()
+      const writer = await mesh.nodes[0]!.agent('writer')
+      for (let i = 0; i < 20_000; i++) {
+        if (i % 5_000 === 4_000) await writer.send('reader', i, { delivery: 'at-most-once', ordering: 'causal' })
+        else await writer.publish('numbers', i)
+      }
+      await until('the last message', () => heard.at(-1) === 19_999)
+      assert.equal(
+        heard.findIndex((number, i) => number !== i),
+        -1
+      )
+    })
+  }
 })

@@ -6,7 +6,7 @@ import { indexOf, payload } from '../slow-link.ts'
 async function subscribed(seed: number) {
   const { world, nodes } = await createTestMesh(2, { seed, latency: [20, 150] })
   const [a, b] = [nodes[0]!, nodes[1]!]
-  const subscription = b.pubsub.subscribe('frames')
+  const subscription = b.pubsub.subscribe('frames', { delivery: 'at-most-once' })
   await world.time.run(subscription.ready, 5_000)
   const publish = (bytes: number, index: number) =>
     world.time.run(a.pubsub.publish(message('frames', payload(bytes, index))), 60_000)

@@ -18,15 +18,14 @@ describe('a subscription announcement', () => {
     } as unknown as Membership
     const { signal } = new AbortController()
     const announcer = new InterestAnnouncer(membership, time.clock(), signal)
-    const constraints = (pattern: string) => ({ pattern, delivery: 'at-most-once', linked: false }) as const
-    const add = (pattern: string) => announcer.add(constraints(pattern), signal)
+    const add = (pattern: string) => announcer.add(pattern, false, signal)
     const added = Promise.allSettled(['a', 'b', 'c'].map(add))
     await time.advance(1)
     assert.deepEqual(
       (await added).map(({ status }) => status),
       ['fulfilled', 'fulfilled', 'rejected']
     )
-    announcer.remove(constraints('a'))
+    announcer.remove('a', false)
     await time.advance(1)
     await time.run(add('d'), 1_000)
     assert.equal(told.size, 2)

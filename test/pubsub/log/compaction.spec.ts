@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Head, join } from '../../../protocols/envelope/header/head.ts'
 import { matches } from '../../../src/base/core/topic-pattern.ts'
 import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
-import { EvictedTopics } from '../../../src/pubsub/log/core/evicted-topics.ts'
+import { CursorTable } from '../../../src/pubsub/cursor/core/cursor-table.ts'
 import { PublicationLog } from '../../../src/pubsub/log/publication-log.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'
 import { seededRng } from '../../../src/testing/random.ts'
@@ -42,7 +42,7 @@ class Bench {
       logId: 1,
       newRun: () => run,
       report: ({ kind }) => this.events.push(kind),
-      grown() {},
+      cursors: new CursorTable(16, () => 0),
       open() {},
       failed() {}
     })
@@ -62,16 +62,20 @@ class Bench {
     }
   }
 
-  /** A reader that checks that each chunk has exactly the matching entries of the range that it covers. */
+  /** A reader that checks that each chunk has exactly the matching entries after the last one that it knows as lost. */
   reader(pattern: string) {
-    const scan = this.log.scan(0, pattern)
+    const { log } = this
+    const scan = log.scan()
     const seen = { entries: 0, gaps: 0 }
     let at = 0
     return async (chunks = Number.POSITIVE_INFINITY) => {
-      for (let i = 0; i < chunks && at < this.log.last; i++) {
-        const { after, to, entries } = await this.time.run(Promise.resolve(scan.next(4_000)), 10_000)
-        assert.ok(after >= at && to >= after)
-        const found = entries.filter(({ topic }) => matches(pattern, topic))
+      for (let i = 0; i < chunks && at < log.newest; i++) {
+        const chunk = await this.time.run(Promise.resolve(scan.read(at)), 10_000)
+        assert.ok(chunk.after >= at && chunk.to >= chunk.after)
+        const lost = Math.max(log.topics.find(pattern).lost, log.topics.unknownThrough)
+        const after = Math.max(chunk.after, Math.min(lost, log.compactedThrough))
+        const to = Math.max(after, chunk.to)
+        const found = chunk.entries.filter(({ topic, sequence }) => sequence > after && matches(pattern, topic))
         const expected = this.model
           .slice(after, to)
           .flatMap(({ topic }, j) => (matches(pattern, topic) ? after + j + 1 : []))
@@ -79,8 +83,11 @@ class Bench {
           found.map(({ sequence }) => sequence),
           expected
         )
-        for (const { sequence, bytes } of found)
-          assert.equal(Buffer.compare(bytes, join(HEAD, restOf(sequence, this.model[sequence - 1]!.size))), 0)
+        for (const { sequence, head, bytes } of found)
+          assert.equal(
+            Buffer.compare(join(head, bytes), join(HEAD, restOf(sequence, this.model[sequence - 1]!.size))),
+            0
+          )
         seen.entries += found.length
         if (after > at) seen.gaps++
         at = to
@@ -90,6 +97,8 @@ class Bench {
   }
 
   read(pattern: string) {
+    // Reading `first` evicts what is too old.
+    void this.log.first
     return this.reader(pattern)()
   }
 
@@ -119,7 +128,9 @@ async function simulate(isDurable: boolean, seed: number): Promise<void> {
     )
     await bench.time.advance(below(30))
     Object.assign(bench.disk.conditions, { syncFailure: 0, writeFailure: 0 })
-    if (isDurable && random() < 0.25) {
+    // After a failed write, the log takes no entries until a retry or a restart.
+    if (bench.log.failure !== undefined && random() < 0.5) await bench.time.run(bench.log.synced(), 10_000)
+    if (isDurable && (bench.log.failure !== undefined || random() < 0.25)) {
       await bench.start()
       readers = open()
     }
@@ -146,27 +157,24 @@ for (const isDurable of [false, true]) {
       }).timeout(240_000)
     }
 
-    it('takes from the largest topic, also if that is no longer active', async () => {
+    it('keeps a topic that has under a quarter of a flood, and cuts a larger one', async () => {
       const bench = await new Bench(isDurable).start()
       await bench.publish(400, () => 'old')
       await bench.publish(1_500, () => 'logs')
-      assert.deepEqual(await bench.read('old'), { entries: 400, gaps: 0 })
-      await bench.publish(150, () => 'quiet')
+      await bench.publish(100, () => 'quiet')
       await bench.publish(1_500, () => 'logs')
-      assert.deepEqual(await bench.read('quiet'), { entries: 150, gaps: 0 })
+      assert.deepEqual(await bench.read('quiet'), { entries: 100, gaps: 0 })
       assert.equal((await bench.read('old')).gaps, 1)
       assert.ok((await bench.read('logs')).entries >= 448)
     })
 
-    for (const prefix of ['app.runs.', 'app.run-', 'app.run']) {
-      it(`counts the topics ${prefix}N as one`, async () => {
-        const bench = await new Bench(isDurable).start()
-        await bench.publish(300, () => 'app.orders')
-        await bench.publish(2_000, (i) => (i % 500 === 0 ? 'app.rare' : prefix + i))
-        assert.deepEqual(await bench.read('app.orders'), { entries: 300, gaps: 0 })
-        assert.deepEqual(await bench.read('app.rare'), { entries: 4, gaps: 0 })
-      })
-    }
+    it('counts the topics below one token as one', async () => {
+      const bench = await new Bench(isDurable).start()
+      await bench.publish(150, () => 'app.orders')
+      await bench.publish(2_000, (i) => (i % 500 === 0 ? 'app.rare' : `app.runs.${i}`))
+      assert.deepEqual(await bench.read('app.orders'), { entries: 150, gaps: 0 })
+      assert.deepEqual(await bench.read('app.rare'), { entries: 4, gaps: 0 })
+    })
 
     it('charges a flood to its own topic, and not to its many siblings', async () => {
       const bench = await new Bench(isDurable).start()
@@ -194,8 +202,8 @@ for (const isDurable of [false, true]) {
 }
 
 describe('the compacted part of a publication log', () => {
-  async function flooded(isDurable = true): Promise<Bench> {
-    const bench = await new Bench(isDurable).start()
+  async function flooded(): Promise<Bench> {
+    const bench = await new Bench(true).start()
     await bench.publish(2_000, (i) => (i % 100 === 0 ? 'quiet' : 'logs'), 200)
     return bench
   }
@@ -215,14 +223,16 @@ describe('the compacted part of a publication log', () => {
     await bench.publish(100, (i) => (i < 2 ? 'quiet' : 'logs'))
     bench.disk.damage('000000000001.log', 60, 4)
     await bench.publish(1_500, () => 'logs')
-    assert.equal((await bench.read('quiet')).entries, 1)
+    const { entries } = await bench.time.run(Promise.resolve(bench.log.scan().read(0)), 1_000)
+    assert.equal(entries.filter(({ topic }) => topic === 'quiet').length, 1)
+    assert.equal((await bench.read('quiet')).gaps, 1)
   })
 
   it('makes publishers wait while trimming is far behind', async () => {
     const bench = await flooded()
     bench.disk.conditions.readLatency = 10_000
     await bench.publish(150, () => 'logs', 65_536)
-    assert.deepEqual([bench.log.last, bench.log.full], [2_150, true])
+    assert.deepEqual([bench.log.written, bench.log.full], [2_150, true])
     bench.disk.conditions.readLatency = 0
     await bench.time.advance(20_000)
     assert.equal(bench.log.full, false)
@@ -235,22 +245,7 @@ describe('the compacted part of a publication log', () => {
     bench.disk.conditions.capacity = bench.bytes
     await bench.time.advance(LIMITS.age)
     await bench.publish(300, () => 'logs')
-    assert.ok(bench.log.last >= 2_100)
+    assert.ok(bench.log.written >= 2_100)
     assert.deepEqual(await bench.read('quiet'), { entries: 0, gaps: 1 })
-  })
-
-  it('is offered to a queue group that is discovered late', async () => {
-    const { log } = await flooded(false)
-    const { entries, evictedTopic } = log.recentSince('quiet', 0)
-    assert.deepEqual([entries.filter(({ topic }) => topic === 'quiet').length, evictedTopic], [20, undefined])
-    assert.equal(log.recentSince('>', 0).evictedTopic, 'logs')
-  })
-
-  it('remembers the losses of any number of topics in bounded space', () => {
-    const evicted = new EvictedTopics()
-    for (const i of numbers(10_000)) evicted.add([[`app.run-${i}.done`, { last: i + 1, time: i }]])
-    assert.ok(evicted.names.size <= 4_096)
-    for (const pattern of ['app.run-5.done', '*.run-5.*', 'app.run-5.>']) assert.ok(evicted.of(pattern).through >= 6)
-    for (const pattern of ['app.orders', 'app', 'other.>']) assert.equal(evicted.of(pattern).through, 0)
   })
 })

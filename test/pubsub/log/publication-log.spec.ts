@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
-import { Head } from '../../../protocols/envelope/header/head.ts'
+import { Head, join } from '../../../protocols/envelope/header/head.ts'
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Disk, DiskFile } from '../../../src/base/ports.ts'
 import { DEFAULT_LIMITS, type LogLimits } from '../../../src/pubsub/common/limits.ts'
+import { CursorTable } from '../../../src/pubsub/cursor/core/cursor-table.ts'
 import { PublicationLog } from '../../../src/pubsub/log/publication-log.ts'
 import { repairDisk } from '../../../src/storage/folder/integrity.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'
@@ -30,7 +31,7 @@ class Bench {
       logId: ++this.#lives,
       newRun: () => this.#lives,
       report: (event) => this.told.push(event.kind),
-      grown: () => {},
+      cursors: new CursorTable(16, () => 0),
       open: () => {},
       failed: (messages) => this.told.push(`failed ${messages}`)
     })
@@ -63,8 +64,8 @@ class Bench {
   }
 
   /** Appends entries and waits for the disk. */
-  async publish(log: PublicationLog, count: number): Promise<void> {
-    for (let i = 0; i < count; i++) log.append('a', new Uint8Array(50).fill(i))
+  async publish(log: PublicationLog, count: number, size = 50): Promise<void> {
+    for (let i = 0; i < count; i++) log.append('a', new Uint8Array(size).fill(i))
     await this.time.run(log.synced(), 10_000)
   }
 
@@ -95,12 +96,12 @@ class Bench {
   }
 
   async #entries(log: PublicationLog, after: number): Promise<LogEntry[]> {
-    const scan = log.scan(after)
+    const scan = log.scan()
     const found: LogEntry[] = []
-    for (let at = after; at < log.last; ) {
-      const chunk = await this.time.run(Promise.resolve(scan.next(200)), 10_000)
+    for (let at = after; at < log.newest; ) {
+      const chunk = await this.time.run(Promise.resolve(scan.read(at)), 10_000)
       assert.ok(chunk.after >= at && chunk.to >= chunk.after)
-      found.push(...chunk.entries)
+      found.push(...chunk.entries.map((entry) => ({ ...entry, bytes: join(entry.head, entry.bytes) })))
       at = chunk.to
     }
     return found
@@ -113,15 +114,15 @@ describe('the publication log', () => {
   it('is read from disk and then from memory without a gap', async () => {
     const bench = new Bench()
     const log = await bench.log()
-    await bench.publish(log, 100)
-    const scan = log.scan(0)
-    const chunk = await bench.time.run(Promise.resolve(scan.next(1_000)), 1_000)
+    await bench.publish(log, 100, 3_300)
+    const scan = log.scan()
+    const chunk = await bench.time.run(Promise.resolve(scan.read(0)), 1_000)
     assert.deepEqual([chunk.after, chunk.to], [0, 20])
     await bench.publish(log, 50)
     assert.deepEqual(await bench.read(log, 0), range(1, 151))
     assert.deepEqual(await bench.read(log, 145), range(146, 151))
     let at = chunk.to
-    while (at < 150) at = (await bench.time.run(Promise.resolve(scan.next(1_000)), 1_000)).to
+    while (at < 150) at = (await bench.time.run(Promise.resolve(scan.read(at)), 1_000)).to
     assert.equal(at, 150)
   })
 
@@ -129,20 +130,20 @@ describe('the publication log', () => {
     const bench = new Bench()
     const log = await bench.log({
       ...small,
-      retention: { messages: 100, bytes: 10_000, age: Number.POSITIVE_INFINITY }
+      retention: { messages: 100, bytes: 4_000_000, age: Number.POSITIVE_INFINITY }
     })
-    await bench.publish(log, 50)
-    const scans = [log.scan(0), log.scan(0), log.scan(0)]
-    const next = (scan = scans[0]!) => bench.time.run(Promise.resolve(scan.next(100)), 1_000)
-    for (const scan of scans) await next(scan)
+    // A chunk has two of these entries.
+    await bench.publish(log, 50, 40_000)
+    const scans = [log.scan(), log.scan(), log.scan()]
+    const read = (i: number, after: number) => bench.time.run(Promise.resolve(scans[i]!.read(after)), 1_000)
+    for (const i of scans.keys()) await read(i, 0)
     // One scan is in the middle of a read, one is between reads, and one has finished.
-    const reading = next(scans[0])
+    const reading = read(0, 2)
     scans[0]!.close()
     await reading
-    await next(scans[0])
     scans[1]!.close()
-    for (let to = 0; to < log.last; ) to = (await next(scans[2])).to
-    for (let i = 0; i < 20; i++) await bench.publish(log, 50)
+    for (let to = 2; to < log.newest; ) to = (await read(2, to)).to
+    for (let i = 0; i < 4; i++) await bench.publish(log, 50, 40_000)
     await bench.time.advance(1_000)
     assert.ok(log.first > 50)
     assert.equal(bench.open.size, bench.names().length)
@@ -153,24 +154,28 @@ describe('the publication log', () => {
     const log = await bench.log()
     await bench.publish(log, 30)
     log.append('a', new Uint8Array(1))
-    assert.equal(log.last, 30)
+    assert.equal(log.written, 30)
     bench.disk.crash()
     const next = await bench.log()
-    assert.deepEqual([next.logId, next.first, next.last], [1, 1, 30])
+    assert.deepEqual([next.logId, next.first, next.newest], [1, 1, 30])
     await bench.publish(next, 5)
     assert.deepEqual(await bench.read(next, 0), range(1, 36))
   })
 
-  it('hides unwritten entries and reuses their numbers after a failure', async () => {
+  it('serves the entries of a failed write, and writes them a second later', async () => {
     const bench = new Bench()
     const log = await bench.log()
     await bench.publish(log, 5)
     bench.disk.conditions.syncFailure = 1
     await assert.rejects(bench.publish(log, 3), { code: 'ERR_STORAGE' })
     bench.disk.conditions.syncFailure = 0
-    assert.deepEqual([log.last, bench.told], [5, ['failed 3']])
+    assert.deepEqual([log.written, bench.told], [5, ['failed 3']])
+    assert.deepEqual(await bench.read(log, 0), range(1, 9))
+    await bench.time.advance(1_100)
+    assert.deepEqual([log.written, log.failure], [8, undefined])
     await bench.publish(log, 2)
-    assert.deepEqual(await bench.read(log, 0), range(1, 8))
+    bench.disk.crash()
+    assert.deepEqual(await bench.read(await bench.log(), 0), range(1, 11))
   })
 
   it('writes after a delay if no caller waits', async () => {
@@ -178,9 +183,9 @@ describe('the publication log', () => {
     const log = await bench.log()
     log.append('a', new Uint8Array(10))
     await bench.time.advance(50)
-    assert.equal(log.last, 0)
+    assert.equal(log.written, 0)
     await bench.time.advance(100)
-    assert.equal(log.last, 1)
+    assert.equal(log.written, 1)
   })
 
   it('is full at the limit of unwritten bytes', async () => {
@@ -225,7 +230,7 @@ describe('the publication log', () => {
     const bench = new Bench()
     const log = await bench.log(small, false)
     await bench.publish(log, 30)
-    assert.deepEqual([log.durable, log.first, log.last], [false, 21, 30])
+    assert.deepEqual([log.durable, log.first, log.newest], [false, 21, 30])
     assert.deepEqual(await bench.read(log, 0), range(21, 31))
   })
 })
@@ -249,7 +254,7 @@ describe('shared heads in the publication log', () => {
     await bench.burst(log, 300)
     for (let i = 0; i < 30; i++) await bench.burst(log, 100)
     assert.ok(bench.bytes > 60_000 && bench.bytes < 1.25 * 65_536, `${bench.bytes} bytes`)
-    assert.ok(log.last - log.first > 1_000)
+    assert.ok(log.written - log.first > 1_000)
     assert.deepEqual(await bench.readBurst(log, 0), range(log.first, 3_301))
     bench.disk.crash()
     const next = await bench.log(limits)
@@ -264,8 +269,9 @@ describe('shared heads in the publication log', () => {
     bench.disk.conditions.syncFailure = 1
     await assert.rejects(bench.burst(log, 20), { code: 'ERR_STORAGE' })
     bench.disk.conditions.syncFailure = 0
+    await bench.time.run(log.synced(), 1_000)
     await bench.burst(log, 40)
-    assert.deepEqual(await bench.readBurst(log, 280), range(281, 341))
+    assert.deepEqual(await bench.readBurst(log, 280), range(281, 361))
   })
 
   it('lose at most 31 more entries with a damaged one', async () => {
@@ -291,7 +297,7 @@ describe('shared heads in the publication log', () => {
     const log = await bench.log({ recent: { messages: 10_000, bytes: 16_000 } }, false)
     await bench.burst(log, 2_000)
     // A block of 1,000 bytes holds three heads and 74 entries.
-    assert.equal(log.last - log.first + 1, 15 * 74 + (2_000 % 74))
+    assert.equal(log.newest - log.first + 1, 15 * 74 + (2_000 % 74))
     assert.deepEqual(await bench.readBurst(log, 0), range(log.first, 2_001))
   })
 })

@@ -72,19 +72,6 @@ describe('a publication log that is restored while its subscriber is down', () =
     assert.deepEqual([second.orders, second.gaps], [[], []])
   })
 
-  it('is detected by a subscriber that read the discarded entries from a peer', async () => {
-    await read(mesh)
-    mesh.crash(1)
-    await shop.run('c')
-    await read(mesh, 2)
-    await mesh.nodes[0]!.stop()
-    assert.deepEqual((await read(mesh)).orders, ['c'])
-    mesh.crash(1)
-    mesh.restore(0, backup)
-    await shop.run('d', 'e')
-    assert.deepEqual((await read(mesh)).orders, ['d', 'e'])
-  })
-
   it('is read from the start after a position in a discarded run', async () => {
     await shop.run('c')
     const from = { after: (await read(mesh)).positions.slice(-1), time: 0 }

@@ -114,14 +114,14 @@ describe('a queue group without a member', () => {
     assert.deepEqual(late.started, [])
   })
 
-  it('never blocks its publisher, and reports all that it drops [slow]', async () => {
+  it('keeps more than its window, and reports all that it drops at the end [slow]', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const events = eventsOf(mesh.nodes[0]!)
     await (await join(mesh, 0)).subscription.close()
     await publish(mesh, Array(10).fill(new Uint8Array(4 * MIB)), { timeout: 0 })
     await mesh.advance(610_000)
     const dropped = (reason: string): number => total(events('queue-dropped').filter((one) => one.reason === reason))
-    assert.deepEqual([dropped('backlog-full'), dropped('no-members')], [2, 8])
+    assert.deepEqual([dropped('backlog-full'), dropped('no-members')], [0, 10])
     assert.equal((await (await mesh.nodes[0]!.agent('late')).publish('jobs', 0)).subscribers, 0)
   })
 
@@ -140,10 +140,10 @@ describe('a queue group that nobody reads', () => {
     agent.subscribe('jobs', POOL)
     await publish(mesh, [0])
     await mesh.advance(120_000)
-    await publish(mesh, Array(8).fill(new Uint8Array(4 * MIB)))
+    await publish(mesh, Array(12).fill(new Uint8Array(4 * MIB)))
     await mesh.advance(1_000)
-    const blocked = agent.publish('jobs', 1).catch(({ code }) => code)
-    await mesh.advance(601_000)
+    const blocked = agent.publish('jobs', new Uint8Array(4 * MIB)).catch(({ code }) => code)
+    await mesh.advance(61_000)
     assert.equal(await blocked, 'ERR_TIMEOUT')
     assert.deepEqual(
       events('queue-waiting').map(({ reason }) => reason),

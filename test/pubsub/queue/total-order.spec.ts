@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict'
-import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
-import { UnreadPublications } from '../../../src/pubsub/queue/core/unread-publications.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { record } from '../../kit/record.ts'
 
@@ -22,12 +20,12 @@ function cutOff(mesh: Mesh, ...nodes: number[]): void {
 }
 
 /** Records the sequence numbers, counted from 0. */
-async function join(mesh: Mesh, node: number, delivery, wait = (ready: Promise<void>) => ready) {
+async function join(mesh: Mesh, node: number, delivery) {
   const seen: number[] = []
   const agent = await mesh.nodes[node]!.agent('worker')
   const handle = ({ extensions }) => void seen.push(Number(extensions.sequence) - 1)
   const subscription = agent.subscribe('orders', handle, { queue: 'pool', delivery })
-  await wait(subscription.ready)
+  await subscription.ready
   return { seen, subscription }
 }
 
@@ -51,12 +49,11 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
   describe(`an ${delivery} queue group in total order`, () => {
     const sides = { 'one member': [1], 'all members [slow]': [1, 2], 'the publisher and a member [slow]': [1, 3] }
     for (const [name, nodes] of Object.entries(sides)) {
-      it(`runs each publication once and in order through an outage of ${name}`, async () => {
+      it(`runs each publication once through an outage of ${name}`, async () => {
         await using mesh = await start()
         const members = [await join(mesh, 1, delivery), await join(mesh, 2, delivery)]
         assert.equal(await publish(mesh, { 5: () => cutOff(mesh, ...nodes), 50: () => mesh.heal() }), 0)
         assert.deepEqual(sorted(members.flatMap(({ seen }) => seen)), range(COUNT))
-        for (const { seen } of members) assert.deepEqual(seen, sorted(seen))
       })
     }
 
@@ -76,18 +73,15 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
       assert.deepEqual(sorted((await Promise.all(members)).flatMap(({ seen }) => seen)), range(COUNT))
     })
 
-    it('moves or reports the publications of a member that begins to read late [slow]', async () => {
+    it('loses nothing while a new member cannot reach the voter [slow]', async () => {
       await using mesh = await start()
       const members = [await join(mesh, 1, delivery)]
       const joinWithoutVoter = async () => {
         mesh.partition([0], [2])
-        members.push(await join(mesh, 2, delivery, (ready) => assert.rejects(ready, { code: 'ERR_NO_QUORUM' })))
+        members.push(await join(mesh, 2, delivery))
       }
-      // The member is announced at about the 18th publication, and each later one names it with even odds.
-      const dropped = await publish(mesh, { 5: joinWithoutVoter, 35: () => mesh.heal() })
-      const seen = members.flatMap((member) => member.seen)
-      assert.deepEqual([new Set(seen).size, seen.length], [COUNT - dropped, COUNT - dropped])
-      assert.equal(dropped > 0, delivery === 'at-most-once')
+      assert.equal(await publish(mesh, { 5: joinWithoutVoter, 35: () => mesh.heal() }), 0)
+      assert.deepEqual(sorted(members.flatMap(({ seen }) => seen)), range(COUNT))
     })
 
     const exits = {
@@ -101,7 +95,8 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
         const dropped = await publish(mesh, { 40: () => exit(mesh, first) }, options)
         const seen = [...first.seen, ...second.seen]
         assert.deepEqual([new Set(seen).size, seen.length], [COUNT - dropped, COUNT - dropped])
-        assert.equal(dropped > 0, delivery === 'at-most-once')
+        // An at-most-once member takes along only the publication that was assigned to it.
+        assert.ok(dropped <= Number(delivery === 'at-most-once'), `${dropped} dropped`)
       })
     }
 
@@ -117,16 +112,21 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
   })
 }
 
-describe('UnreadPublications', () => {
-  it('evicts the oldest copies by number, size and age', () => {
-    const unread = new UnreadPublications({ ...DEFAULT_LIMITS.queue, messages: 2, bytes: 10, retention: 100 })
-    const removed: number[] = []
-    const add = (committedAt: number, size: number) => {
-      const bytes = new Uint8Array(size)
-      unread.add({ member: 'a', topic: 't', bytes, committedAt, removed: () => removed.push(committedAt) })
-      return unread.evict(committedAt).length
+describe('a publication in total order whose member crashes', () => {
+  it('runs on another member with the same sequence number', async () => {
+    await using mesh = await start()
+    const runs: unknown[] = []
+    for (const node of [1, 2]) {
+      const handle = async ({ data, extensions }) => {
+        runs.push([data, Number(extensions.sequence)])
+        if (runs.length > 1) return
+        mesh.crash(node)
+        await new Promise(() => {})
+      }
+      await (await mesh.nodes[node]!.agent('worker')).subscribe('orders', handle, { queue: 'pool' }).ready
     }
-    assert.deepEqual([add(0, 1), add(1, 1), add(2, 1), add(3, 10), add(103, 0)], [0, 0, 1, 2, 1])
-    assert.deepEqual(removed, range(4))
+    await mesh.run((await mesh.nodes[3]!.agent('shop')).publish('orders', 'only', { ordering: 'total' }))
+    await mesh.advance(30_000)
+    assert.deepEqual(runs, Array(2).fill(['only', 1]))
   })
 })

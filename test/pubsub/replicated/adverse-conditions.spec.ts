@@ -42,6 +42,36 @@ describe('replicated publications under adverse conditions', () => {
     assert.deepEqual(got, ['new'])
   })
 
+  it("reach a subscription that learns its start late, although the leader's clock has stepped forward", async () => {
+    await using kit = await start()
+    const { mesh, shop } = kit
+    await shop.publish('orders', 'old', REPLICATED)
+    await mesh.advance(5_000)
+    mesh.partition([0], [1])
+    const { got } = await kit.subscribe({ delivery: 'at-least-once' })
+    await shop.publish('orders', 'new', REPLICATED)
+    mesh.shiftClock(0, 20_000)
+    await mesh.advance(1_000)
+    mesh.heal()
+    await mesh.advance(10_000)
+    assert.deepEqual(got, ['new'])
+  })
+
+  it('reach a durable subscription that restarts before it has learned its start, with its clock set back', async () => {
+    await using kit = await start()
+    const { mesh, shop } = kit
+    const options = { durable: true, name: 'ledger', from: 'now' } as const
+    mesh.partition([0], [1])
+    await (await kit.subscribe(options)).subscription.close()
+    await shop.publish('orders', 'new', REPLICATED)
+    await mesh.advance(20_000)
+    mesh.shiftClock(1, -15_000)
+    mesh.heal()
+    const { got } = await kit.subscribe(options)
+    await mesh.advance(10_000)
+    assert.deepEqual(got, ['new'])
+  })
+
   it('reach their readers if one takes longer to transfer than a call may wait', async () => {
     await using kit = await start({ bandwidth: 500_000 })
     const readers = [await kit.subscribe(NAMED), await kit.subscribe(SHARED)]

@@ -65,7 +65,7 @@ describe('dead letters of replicated publications', () => {
     await kit.member.subscription.unsubscribe()
     const [{ id }] = await lettersOf(kit.client)
     await assert.rejects(kit.client.deadLetters.replay(id), { code: 'ERR_NO_RESPONDERS' })
-    const { got } = await kit.subscribe(2, SHARED)
+    const { got } = await kit.subscribe(2, { ...SHARED, from: 'now' })
     await kit.client.deadLetters.replay(id)
     await kit.until(() => got.length === 1)
   })

@@ -19,6 +19,7 @@ describe('the intake of replicated publications', () => {
       codec: { header, refusal: () => undefined },
       admission: { mayDeliver: () => true },
       limits: {},
+      fullLog: { refusals: () => undefined },
       logTime: () => 0,
       refusal: () => undefined,
       // Each id expires with the next commit.

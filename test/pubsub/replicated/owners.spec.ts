@@ -31,8 +31,8 @@ async function teams(hasRules = true) {
   }
   if (hasRules) useRules()
   const agents = await Promise.all(NAMES.map((name, i) => (i > SHOP ? node(i).agent(name) : undefined)))
-  const subscribe = async (i: number, options: SubscribeOptions, handle?: () => unknown) => {
-    const subscription = agents[i]!.subscribe('orders.>', options)
+  const subscribe = async (i: number, options: SubscribeOptions, handle?: () => unknown, pattern = 'orders.>') => {
+    const subscription = agents[i]!.subscribe(pattern, options)
     await subscription.ready
     return read(subscription, handle)
   }
@@ -106,12 +106,15 @@ describe('the owner of a replicated position', () => {
     await kit.until(() => billing.got.length === 20)
   })
 
-  it('does not keep other owners from using its name for another pattern', async () => {
+  it('does not keep other owners from using its name for another pattern, and loses nothing to them', async () => {
     await using kit = await teams()
-    await kit.subscribe(BILLING, SHARED)
-    const other = { ...WORKERS, pattern: 'orders.eu.>' }
-    await assert.rejects(kit.node(REPLICA).positions.declare(other), { code: 'ERR_CONFIG' })
+    const own = [await kit.subscribe(BILLING, SHARED), await kit.subscribe(REPLICA, SHARED, undefined, 'orders.eu')]
+    const other = { ...WORKERS, pattern: 'orders.*' }
     assert.equal((await kit.node(ANALYTICS).positions.declare(other)).created, true)
+    const foreign = await kit.subscribe(ANALYTICS, SHARED, undefined, other.pattern)
+    await kit.publish(range(0, 20))
+    await kit.mesh.advance(1_000)
+    assert.deepEqual([sorted(own.flatMap(({ got }) => got)), sorted(foreign.got)], [range(0, 20), range(0, 20)])
   })
 
   it('shares a group with the roles to which its name is bound', async () => {

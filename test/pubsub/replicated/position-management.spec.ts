@@ -92,15 +92,14 @@ describe('the positions of replicated topics', () => {
     await kit.publish([0, 1])
     await kit.publish([0], 'other')
     for (const position of [AUDIT, WORKERS])
-      assert.deepEqual(await positions.declare(position), { created: true, skipped: 2 })
+      assert.deepEqual(await positions.declare(position, { from: 'now' }), { created: true })
     await kit.publish([2])
     kit.mesh.crash(await kit.leader())
     for (const position of [AUDIT, WORKERS])
       for (const from of ['now', 'start'] as const)
-        assert.deepEqual(await positions.declare(position, { from }), { created: false, skipped: 0 })
-    for (const position of [AUDIT, WORKERS])
-      await assert.rejects(positions.declare({ ...position, pattern: 'other' }), { code: 'ERR_CONFIG' })
-    await positions.declare({ ...AUDIT, name: 'all' }, { from: 'start' })
+        assert.deepEqual(await positions.declare(position, { from }), { created: false })
+    await assert.rejects(positions.declare({ ...AUDIT, pattern: 'other' }), { code: 'ERR_CONFIG' })
+    await positions.declare({ ...AUDIT, name: 'all' })
     await kit.publish([3])
     const readers = await Promise.all([NAMED, SHARED, { ...NAMED, name: 'all' }].map((one) => kit.subscribe(4, one)))
     await kit.until(() => readers.every(({ got }) => got.includes(3)))
@@ -109,7 +108,6 @@ describe('the positions of replicated topics', () => {
       [range(2, 4), range(2, 4), range(0, 4)]
     )
     await kit.until(async () => (await list(kit.mesh.nodes[3]!)).every(({ lag }) => lag === 0))
-    assert.equal(kit.kinds('publications-skipped').length, 2)
   })
 
   it('are not deleted under another name, or declared with a misplaced start', async () => {
@@ -123,23 +121,19 @@ describe('the positions of replicated topics', () => {
     assert.equal(await positions.delete(group), true)
   })
 
-  it('report once what they skip when a subscriber creates them', async () => {
-    await using kit = await topicsMesh({ voters: 1 })
-    await kit.publish([0, 1, 2])
-    await kit.publish([0], 'other')
-    for (const options of [NAMED, SHARED, NAMED, SHARED]) {
-      const { subscription } = await kit.subscribe(2, options)
+  for (const from of [undefined, 'now'] as const) {
+    it(`begin ${from ? "at the end with from: 'now'" : 'at the oldest retained publication'} if a subscriber creates them`, async () => {
+      await using kit = await topicsMesh({ voters: 1 })
+      await kit.publish([0, 1])
+      await kit.mesh.advance(100)
+      const kinds = [NAMED, SHARED, { durable: true, name: 'ledger' }]
+      const readers = []
+      for (const options of kinds) readers.push(await kit.subscribe(2, { ...options, from }))
+      await kit.publish([2])
       await kit.mesh.advance(500)
-      await subscription.close()
-    }
-    await kit.subscribe(2, { ...SHARED, queue: 'all', from: 'start' })
-    await kit.subscribe(2, { ...NAMED, name: 'unrelated' }, undefined, 'bills')
-    await kit.mesh.advance(500)
-    assert.deepEqual(
-      kit.kinds('publications-skipped').map(({ owner, messages }) => `${owner} ${messages}`),
-      ['reader 3', 'workers 3']
-    )
-  })
+      for (const { got, errors } of readers) assert.deepEqual([got, errors], [from ? [2] : [0, 1, 2], []])
+    })
+  }
 
   it('follow the access rules, also for a call on the leader', async () => {
     await using kit = await topicsMesh({ others: 3 })

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
 import { NAMED, range, read, SHARED, topicsMesh } from './kit.ts'
 
+const FROM_NOW = { ...NAMED, from: 'now' } as const
+
 describe("subscriptions with durable: 'replicated'", () => {
   it('finish their message at a graceful stop, and resume on another host with no repeat', async () => {
     await using kit = await topicsMesh({ others: 2 })
@@ -78,10 +80,15 @@ describe("subscriptions with durable: 'replicated'", () => {
       await using kit = await topicsMesh({ voters: 1 })
       const agent = await kit.mesh.nodes[2]!.agent('reader')
       await agent.subscribe('orders.>', options).ready
+      // Only the voter has the rules, so that the leader refuses the queue group.
+      const voter = kit.mesh.nodes[0]!
+      if (options === SHARED)
+        voter.authority.use([{ effect: 'allow', action: 'vote', from: String(voter.peerId), to: '*' }])
+      const code = options === SHARED ? 'ERR_FORBIDDEN' : 'ERR_CONFIG'
       for (const isWaiting of [true, false]) {
         const refused = agent.subscribe('other', options)
-        if (!isWaiting) await assert.rejects(refused.ready, { code: 'ERR_CONFIG' })
-        await assert.rejects(refused[Symbol.asyncIterator]().next(), { code: 'ERR_CONFIG' })
+        if (!isWaiting) await assert.rejects(refused.ready, { code })
+        await assert.rejects(refused[Symbol.asyncIterator]().next(), { code })
         assert.equal((await refused[Symbol.asyncIterator]().next()).done, true)
       }
     })
@@ -93,7 +100,7 @@ describe("subscriptions with durable: 'replicated'", () => {
     await kit.mesh.advance(100)
     // The publication is committed before the subscription can ask where the log ends.
     kit.mesh.partition([0, 1, 2], [3])
-    const reader = read(kit.shop.subscribe('orders.>', NAMED))
+    const reader = read(kit.shop.subscribe('orders.>', FROM_NOW))
     const published = kit.publish([1])
     await kit.mesh.advance(100)
     kit.mesh.heal()
@@ -121,7 +128,7 @@ describe("subscriptions with durable: 'replicated'", () => {
     await kit.publish([0])
     await kit.mesh.advance(1_000)
     kit.mesh.partition([0, 1, 2, 3], [4])
-    const reader = read(agent.subscribe('orders.>', NAMED))
+    const reader = read(agent.subscribe('orders.>', FROM_NOW))
     await kit.publish([1])
     await kit.mesh.advance(15_000)
     kit.mesh.heal()
@@ -138,7 +145,7 @@ describe("subscriptions with durable: 'replicated'", () => {
     await assert.rejects(kit.subscribe(2, NAMED, undefined, 'other'), { code: 'ERR_CONFIG', message: /"orders\.>"/ })
     await kit.publish([0])
     await subscription.unsubscribe()
-    const fresh = await kit.subscribe(2, NAMED)
+    const fresh = await kit.subscribe(2, FROM_NOW)
     await kit.publish([1])
     await kit.until(() => fresh.got.length > 0)
     assert.deepEqual(fresh.got, [1])

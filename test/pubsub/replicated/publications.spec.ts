@@ -103,8 +103,8 @@ describe('replicated publications', () => {
     assert.deepEqual(reader.got, [order, 1])
   })
 
-  it('are evicted by size and age, with a gap only for readers of their topics [slow]', async () => {
-    await using kit = await topicsMesh({ limits: { topicBytes: 10_000, topicRetention: 20_000 } })
+  it('are evicted by age, with a gap only for readers of their topics [slow]', async () => {
+    await using kit = await topicsMesh({ limits: { topicRetention: 20_000 } })
     const open = () =>
       Promise.all(
         ['orders.>', 'refunds.>'].map((pattern) =>
@@ -113,7 +113,9 @@ describe('replicated publications', () => {
       )
     await (await kit.subscribe(4, {})).subscription.close()
     for (const { subscription } of await open()) await subscription.close()
-    for (const n of range(0, 10)) await kit.publish([n])
+    await kit.publish(range(0, 8))
+    await kit.mesh.advance(22_000)
+    await kit.publish([8, 9])
     await kit.publish(['refund'], 'refunds.eu')
     const [orders, refunds] = await open()
     await kit.until(() => orders!.got.includes(9) && refunds!.got.length > 0)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { collect } from '../../jobs/kit.ts'
-import { gaps, range, SHARED, sorted, topicsMesh } from './kit.ts'
+import { gaps, range, read, SHARED, sorted, topicsMesh } from './kit.ts'
 
 describe('queue groups on replicated publications', () => {
   it('share one position, which outlasts all members and the publisher', async () => {
@@ -30,6 +30,14 @@ describe('queue groups on replicated publications', () => {
     const member = await kit.subscribe(2, { queue: 'late', from: 'start' })
     await kit.until(() => member.got.length === 2)
     assert.deepEqual(member.got, [0, 1])
+  })
+
+  it('run a publication once that is made while their position is being created', async () => {
+    await using kit = await topicsMesh()
+    const member = read(kit.shop.subscribe('orders.>', SHARED))
+    await kit.publish([0])
+    await kit.mesh.advance(2_000)
+    assert.deepEqual(member.got, [0])
   })
 
   it('also get ordinary publications', async () => {
@@ -162,23 +170,24 @@ describe('queue groups on replicated publications', () => {
   })
 
   it('tell one member about publications that were evicted unread', async () => {
-    await using kit = await topicsMesh({ voters: 1, limits: { topicBytes: 10_000 } })
+    await using kit = await topicsMesh({ voters: 1, limits: { topicRetention: 20_000 } })
     await (await kit.subscribe(2, SHARED)).subscription.close()
-    for (const n of range(0, 10)) await kit.publish([n])
+    await kit.publish(range(0, 7))
+    await kit.mesh.advance(22_000)
+    await kit.publish(range(7, 10))
     const member = await kit.subscribe(2, SHARED)
     await kit.until(() => member.got.includes(9) && member.errors.length > 0)
     assert.deepEqual(member.got, [7, 8, 9])
     assert.deepEqual(gaps(member.errors), [['ERR_GAP', 'evicted', 7]])
   })
 
-  it('are deleted by the last member that unsubscribes, and keep their pattern until then', async () => {
+  it('are deleted by the last member that unsubscribes', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const [first, second] = [await kit.subscribe(4, SHARED), await kit.subscribe(5, SHARED)]
-    await assert.rejects(kit.subscribe(4, SHARED, undefined, 'other'), { code: 'ERR_CONFIG' })
     await first.subscription.unsubscribe()
     await kit.publish([0])
     await kit.until(() => second.got.length === 1)
     await second.subscription.unsubscribe()
-    await kit.subscribe(4, SHARED, undefined, 'other')
+    assert.deepEqual(await collect(kit.mesh.nodes[4]!.positions.list()), [])
   })
 })

@@ -30,9 +30,11 @@ describe('the recovery of queue groups on replicated publications [slow]', () =>
 
   for (const leaderFails of [false, true]) {
     it(`passes on a gap that a member never read${leaderFails ? ', also to a new leader' : ''}`, async () => {
-      await using kit = await topicsMesh({ others: 2, limits: { topicBytes: 10_000 } })
+      await using kit = await topicsMesh({ others: 2, limits: { topicRetention: 30_000 } })
       await (await kit.subscribe(4, SHARED)).subscription.close()
-      for (const n of range(0, 10)) await kit.publish([n])
+      await kit.publish(range(0, 7))
+      await kit.mesh.advance(32_000)
+      await kit.publish(range(7, 10))
       const unread = (await kit.mesh.nodes[4]!.agent('idle')).subscribe('orders.>', SHARED)
       await unread.ready
       await kit.mesh.advance(1_000)

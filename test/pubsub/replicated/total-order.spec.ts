@@ -276,7 +276,7 @@ describe('total order of publications', () => {
     void (async () => {
       for await (const event of mesh.nodes[3]!.events()) if (event.kind === 'sequence-gap') told.push(event)
     })()
-    const once = read(await subscribed(agents[3]!.subscribe('news')))
+    const once = read(await subscribed(agents[3]!.subscribe('news', { delivery: 'at-most-once' })))
     const least = read(await subscribed(agents[3]!.subscribe('news', { delivery: 'at-least-once' })))
     const publish = (topic: string, data: unknown) =>
       agents[0]!.publish(topic, data, { ordering: 'total', group: groups[0], timeout: 30_000 })

@@ -128,8 +128,8 @@ describe('a subscription with a handler', () => {
       await send(kit, range(0, 10), publishing)
       await kit.until(() => slow.runs.length === 3)
       await kit.mesh.nodes[2]!.stop({ timeout: 40_000 })
-      // Nothing would deliver the backlog of a live subscription again.
-      const handled = kind.startsWith('live') ? 10 : 3
+      // Nothing would deliver the backlog of a live or replayed subscription again.
+      const handled = kind.startsWith('live') || kind === 'replayed' ? 10 : 3
       assert.deepEqual([slow.runs.length, slow.done.length], [handled, handled])
 
       for (const [i, end] of [
@@ -212,7 +212,7 @@ describe('a subscription with a handler', () => {
     )
   })
 
-  it('raises an event for a gap and continues', async () => {
+  it('raises an event and keeps a dead letter for a gap, and continues', async () => {
     await using kit = await topicsMesh({ voters: 1, limits: { topicRetention: 5_000 } })
     await (await handle(kit, 2, NAMED)).subscription.close()
     await kit.publish([0, 1])
@@ -224,6 +224,11 @@ describe('a subscription with a handler', () => {
       kit.kinds('subscription-gap').map(({ details }) => details['reason']),
       ['evicted']
     )
+    await kit.mesh.advance(1_000)
+    const { deadLetters } = kit.mesh.nodes[2]!
+    const [letter, ...more] = await collect(deadLetters.list())
+    assert.deepEqual([letter?.code, letter?.data.reason, more], ['ERR_GAP', 'evicted', []])
+    await assert.rejects(deadLetters.replay(letter!.id), { code: 'ERR_GAP' })
   })
 
   it('stands by again after another process has taken its position', async () => {
@@ -243,18 +248,19 @@ describe('a subscription with a handler', () => {
     )
   })
 
-  it('slows its publisher, and holds a bounded number of messages', async () => {
-    await using mesh = await createMesh({ nodes: 1 })
+  it('holds a bounded number of messages, and slows its publisher once the log is full', async () => {
+    await using mesh = await createMesh({ nodes: [{ limits: { retention: { messages: 100 } } }] })
     const agent = await mesh.nodes[0]!.agent('shop')
     const limits = { highWatermark: 20, lowWatermark: 5 }
     let [most, handled] = [0, 0]
     const subscription = agent.subscribe('orders', () => mesh.sleep(100).then(() => handled++), limits)
     await subscription.ready
-    for (const n of range(0, 100)) {
+    for (const n of range(0, 300)) {
       await agent.publish('orders', n)
       most = Math.max(most, subscription.stats().queued)
     }
-    assert.ok(most <= 21 && handled >= 79, `${most} queued, ${handled} handled`)
+    // The backlog is in the queue and in 4/5 of the log.
+    assert.ok(most <= 21 && handled >= 300 - 21 - 80, `${most} queued, ${handled} handled`)
   })
 
   it('leaves the backlog to its group while it postpones everything, and obeys the delay of `nak`', async () => {
@@ -292,7 +298,7 @@ describe('a subscription with a handler', () => {
     const live = await handle(kit, 3, {}, (_, ctx) => ctx.postpone(60_000))
     await send(kit, [1], {})
     await kit.mesh.advance(5_000)
-    await live.subscription.close()
+    await assert.rejects(live.subscription.close(), { code: 'ERR_ABANDONED', details: { publications: 1 } })
     await kit.mesh.advance(100)
     assert.deepEqual([once.runs, kit.kinds('dead-letter')], [[[1, 1]], []])
     assert.deepEqual(

@@ -525,7 +525,7 @@ export const ROWS: Record<string, Row> = {
 
   /** An admin also needs the right to subscribe. */
   'join a queue group': {
-    covers: ['topics pull', 'topics report', 'topics renew', 'topics release', 'topics skipped'],
+    covers: ['topics pull', 'topics report', 'topics renew', 'topics release'],
     allowed: OWNER,
     given: position,
     ...ONLY_API,

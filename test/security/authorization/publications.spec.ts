@@ -9,7 +9,7 @@ const idOf = (node: Node): string => node.peerId.toString()
 
 describe('authority: publications', () => {
   const kinds: [string, SubscribeOptions][] = [
-    ['at most once', {}],
+    ['at most once', { delivery: 'at-most-once' }],
     ['at least once', { delivery: 'at-least-once' }],
     ['read from logs', { from: 'start' }]
   ]

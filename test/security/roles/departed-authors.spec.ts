@@ -63,26 +63,6 @@ describe('the work of a role whose node has left', () => {
     assert.equal((await orders.first(() => true)).data, 1)
   })
 
-  it("is read from another subscriber's copy of its log [slow]", async () => {
-    const ledger = await start('ledger', undefined, stored('ledger'))
-    const durable = { name: 'audit', durable: true } as const
-    const subscribe = async (node: Node) => {
-      const subscription = (await node.agent('audit')).subscribe('orders', durable)
-      await subscription.ready
-      return record(subscription)
-    }
-    const copy = await subscribe(ledger)
-    const before = await start('worker', ledger, stored('worker'))
-    await subscribe(before)
-    await leave(before, ledger)
-    const api = await start('api', ledger, stored('api'))
-    await (await api.agent('shop')).publish('orders', 1, { durable: true })
-    await copy.first(() => true)
-    await leave(api, ledger)
-    const orders = await subscribe(await start('worker', ledger, stored('worker')))
-    assert.equal((await orders.first(() => true)).data, 1)
-  })
-
   it('reaches a later node as a rumour and as a map entry [slow]', async () => {
     const ledger = await start('ledger')
     const flags = ledger.gossip.map('flags')

@@ -87,7 +87,7 @@ describe('roles on each network path', () => {
     it(`let a publication reach an unconnected subscriber by ${name} [slow]`, async () => {
       const hub = await start({ ...roles.as('hub'), ...options, limits: { directFanout: 0 } })
       // Gossipsub forwards only the topics that a node subscribes to.
-      record((await hub.agent('relay')).subscribe('orders'))
+      record((await hub.agent('relay')).subscribe('orders', { delivery: 'at-most-once' }))
       const joining = { ...options, bootstrap: hub.multiaddrs }
       const api = await start({ ...roles.as('api'), ...joining })
       await api.ready({ timeout: 60_000 })
@@ -95,7 +95,7 @@ describe('roles on each network path', () => {
       const ledger = await start({ ...roles.as('ledger'), ...joining, security })
       await ledger.ready({ timeout: 60_000 })
       const events = record(ledger.events())
-      const orders = record((await ledger.agent('audit')).subscribe('orders'))
+      const orders = record((await ledger.agent('audit')).subscribe('orders', { delivery: 'at-most-once' }))
       const shop = await api.agent('shop')
       await until('a publication', async () => {
         await shop.publish('orders', 1)

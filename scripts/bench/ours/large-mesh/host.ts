@@ -99,15 +99,15 @@ const calls = {
     return residents.every(({ node, counts }) => counts.members === others && node.overlay.neighbours.length > 0)
   },
 
-  /** Gives a node an agent of the node's name, which answers requests and subscribes to the topic. */
+  /** Gives a node an agent of the node's name, which answers requests and subscribes to the broadcast topic and its own. */
   async register(name: string): Promise<void> {
     const resident = residents.find(({ node }) => node.name === name)!
     resident.agent = await resident.node.agent(name, { handle: { who: () => name } })
-    const subscription = resident.agent.subscribe(TOPIC)
+    const subscription = resident.agent.subscribe(TOPIC, { delivery: 'at-most-once' })
     void (async () => {
       for await (const { data } of subscription) resident.round = data
     })()
-    await subscription.ready
+    await Promise.all([subscription.ready, resident.agent.subscribe(`inbox.${name}`, () => {}).ready])
   },
 
   async knowsAgents(count: number): Promise<boolean> {

@@ -3,6 +3,7 @@
  *
  * - Each accepted publication is stored once, under its sequence number and in its publisher's order.
  * - Each acknowledged subscription and queue group gets every publication, or `ERR_GAP` after an eviction.
+ * - A position that the voters keep loses publications only for their age.
  * - Work is repeated only after a crash, a pause, a partition, or a fault of the voters other than a change of leader.
  *   An at-most-once subscription gets nothing twice.
  * - Every backlog drains once the faults end.
@@ -50,7 +51,7 @@ function positionsOf({ readings }: History): Reading[][] {
   return [...Map.groupBy(readings.filter(isAcknowledged), ({ position }) => position).values()]
 }
 
-function checkLog({ log, publications }: History, byId: ReadonlyMap<number, Stored>): void {
+function checkLog({ log, publications, mayFill }: History, byId: ReadonlyMap<number, Stored>): void {
   for (const stored of log)
     must(stored.isReplay || byId.get(stored.id) === stored, 'a publication is stored once', { stored })
   const latest = new Map<string, number>()
@@ -62,8 +63,9 @@ function checkLog({ log, publications }: History, byId: ReadonlyMap<number, Stor
     must(accepted.every(isThere), 'an accepted publication is stored under its sequence number', details)
     if (stored === undefined || attempts > 1) continue
     must(!isRefused, 'a publication that is reported as not stored is not stored', details)
-    must(stored.sequence > (latest.get(publisher) ?? 0), "the log keeps each publisher's order", details)
-    latest.set(publisher, stored.sequence)
+    const line = mayFill ? `${publisher} ${topic}` : publisher
+    must(stored.sequence > (latest.get(line) ?? 0), "the log keeps each publisher's order", details)
+    latest.set(line, stored.sequence)
   }
 }
 
@@ -84,8 +86,13 @@ function checkOrder({ log }: History, reading: Reading, got: readonly Stored[]):
   }
 }
 
-function checkGaps({ log }: History, { position, pattern, options, gaps }: Reading, got: readonly Stored[]): void {
+function checkGaps(
+  { log, evictsForAge }: History,
+  { position, pattern, options, gaps }: Reading,
+  got: readonly Stored[]
+): void {
   for (const { at, index } of gaps) {
+    must(evictsForAge || options.durable !== 'replicated', 'the log keeps what a position needs', { position, at })
     const after = options.queue === undefined ? (got[index - 1]?.sequence ?? 0) : 0
     const isReal = log.slice(after).some((one) => one.evictedAt <= at && isFor(pattern, one))
     must(isReal, 'a gap follows an eviction of one of its topics', { position, pattern, at, after })
@@ -110,9 +117,10 @@ function checkRepeats(readings: readonly Reading[]): void {
 
 /** Returns a publication that an open subscription, or its position, has neither finished nor been told about. */
 export function findOwed(history: History): Record<string, unknown> | undefined {
-  for (const readings of positionsOf(history)) {
-    if (!readings.some(({ isOpen }) => isOpen)) continue
-    const { position, pattern, options } = readings[0]!
+  const open = positionsOf(history).flatMap((all) =>
+    all.filter(({ isOpen }) => isOpen).map((one) => [one, all] as const)
+  )
+  for (const [{ position, pattern, options }, readings] of open) {
     const readyAt = Math.min(...readings.map((reading) => reading.readyAt))
     const deliveries = readings.flatMap((reading) => reading.deliveries)
     const finished = new Set(deliveries.filter(({ finishedAt }) => Number.isFinite(finishedAt)).map(({ id }) => id))

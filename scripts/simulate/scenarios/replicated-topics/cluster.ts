@@ -40,13 +40,16 @@ export class TopicCluster extends SimulatedHosts<Applications> {
 
   constructor(sim: SimulationRun) {
     const { chance } = sim
+    const retention = chance.pick(RETENTIONS)
     super(sim, {
       group: TOPICS_GROUP,
-      limits: { ...chance.pick(RETENTIONS), maxRetries: 0 },
+      limits: { ...retention, maxRetries: 0 },
       hasDisk: (host) => host <= DISK_CLIENT
     })
     this.#seed = sim.seed
-    this.#patterns = Array.from({ length: 3 }, () => chance.pick([...PATTERNS, '>', 'orders.>']))
+    this.history.evictsForAge = 'topicRetention' in retention
+    this.history.mayFill = 'topicBytes' in retention
+    this.#patterns = Array.from({ length: 4 }, () => chance.pick([...PATTERNS, '>', 'orders.>']))
     this.#duration = chance.pick([20, 300, 1_000])
   }
 
@@ -81,16 +84,16 @@ export class TopicCluster extends SimulatedHosts<Applications> {
     }
   }
 
-  /** The two diskless subscribers compete for one position. */
+  /** The two diskless subscribers compete for one position, and share a queue group in which their patterns may differ. */
   #subscriptionsOf(host: number, { chance }: Process): [pattern: string, options: SubscribeOptions][] {
-    const [named, shared, plain] = this.#patterns as [string, string, string]
+    const [named, plain, ...shared] = this.#patterns as [string, string, ...string[]]
     return [
       [chance.pick(PATTERNS), chance.pick<SubscribeOptions>([{ delivery: 'at-least-once' }, { from: 'now' }])],
       [chance.pick(PATTERNS), chance.pick<SubscribeOptions>([{}, { from: 'start' }])],
       [named, host === DISK_CLIENT ? { durable: true, name: 'ledger' } : { durable: 'replicated', name: 'audit' }],
       host === DISK_CLIENT
         ? [plain, { queue: 'plain', delivery: 'at-least-once' }]
-        : [shared, { queue: 'workers', durable: 'replicated' }]
+        : [shared[host - SUBSCRIBERS[0]]!, { queue: 'workers', durable: 'replicated' }]
     ]
   }
 

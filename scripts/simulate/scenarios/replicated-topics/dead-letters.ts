@@ -8,8 +8,15 @@ import { dataOf, type History, idOf, type Process } from './history.ts'
 
 const GROUP = { queue: 'flaky', durable: 'replicated', from: 'start' } as const
 const PATTERN = '*.eu'
-/** The errors that faults, or a race between the operators, explain. */
-const EXPLAINED = ['ERR_NO_QUORUM', 'ERR_NO_CONSENSUS', 'ERR_STOPPED', 'ERR_ABORTED', 'ERR_NO_SUCH_LETTER']
+/** The errors that faults, a full log, or a race between the operators explain. */
+const EXPLAINED = [
+  'ERR_QUEUE_FULL',
+  'ERR_NO_QUORUM',
+  'ERR_NO_CONSENSUS',
+  'ERR_STOPPED',
+  'ERR_ABORTED',
+  'ERR_NO_SUCH_LETTER'
+]
 
 /** The sets have the ids of publications. The voters allow no retry, so each failure makes a dead letter. */
 export class DeadLetterWorkload {

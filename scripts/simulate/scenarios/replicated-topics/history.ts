@@ -69,6 +69,12 @@ export class History {
   /** Violations that were noticed when they happened. */
   readonly problems: [invariant: string, details: Record<string, unknown>][] = []
   accepted = 0
+  /** The calls that have failed because a position filled the log. */
+  heldBack = 0
+  /** Whether publications reach their age during the run. */
+  evictsForAge = false
+  /** Whether positions can fill the log. Other topics then pass those that wait. */
+  mayFill = false
 }
 
 /** Differs between publications, so that bytes from the wrong one or the wrong offset are noticed. */

@@ -40,7 +40,8 @@ export class Nemesis extends VoterNemesis {
     cluster.startLoad()
     try {
       for (const fault of faults) await this.#inject(fault)
-      await this.progress(2)
+      const enough = history.accepted + 2
+      await cluster.until('publications are accepted', async () => history.accepted >= enough)
       await cluster.stopLoad()
       await this.readAll()
       await cluster.until('the dead letters are listed', async () => {
@@ -161,10 +162,12 @@ export class Nemesis extends VoterNemesis {
     await cluster.wait(ms)
   }
 
+  /** While subscribers are away, their positions may fill the log. A refusal then shows that the leader works. */
   protected progress(count: number): Promise<void> {
     const { history } = this.#cluster
-    const enough = history.accepted + count
-    return this.#cluster.until('publications are accepted', async () => history.accepted >= enough)
+    const answered = (): number => history.accepted + history.heldBack
+    const enough = answered() + count
+    return this.#cluster.until('publications are answered', async () => answered() >= enough)
   }
 
   protected readAll(): Promise<void> {

@@ -58,8 +58,10 @@ export class Publisher {
       const { code, message } = error as MeshError
       this.#process.note(`could not publish ${id}: ${code}`)
       publication.isRefused = !isRetried && message.includes('was not stored')
-      if (!UNAVAILABLE.includes(code))
-        this.#history.problems.push(['only an outage fails a publication', { id, error: inspect(error) }])
+      const isLogFull = code === 'ERR_QUEUE_FULL' && message.includes('phoenix positions delete')
+      if (isLogFull) this.#history.heldBack++
+      else if (!UNAVAILABLE.includes(code))
+        this.#history.problems.push(['only an outage or a full log fails a publication', { id, error: inspect(error) }])
     } finally {
       this.open--
     }

@@ -20,7 +20,7 @@ export interface Published {
   readonly call: TrackedPromise<unknown>
 }
 
-export type ReaderKind = 'stream' | 'log' | 'past' | 'queue'
+export type ReaderKind = 'plain' | 'log' | 'past' | 'queue'
 
 export interface Reader {
   readonly what: string

@@ -8,7 +8,7 @@ import { History, type Process, type Reader, type ReaderKind } from './history.t
 
 const TOPICS = ['a.x', 'a.y', 'b.x', 'c']
 const PATTERNS = ['a.x', 'a.*', 'b.>', '*.x', '>', 'c']
-const KINDS: readonly ReaderKind[] = ['stream', 'stream', 'log', 'past', 'queue']
+const KINDS: readonly ReaderKind[] = ['plain', 'plain', 'log', 'past', 'queue']
 /** The largest exceeds the lifetime of a listing. At one hour, the directory would refuse the records of new agents. */
 const CLOCK_SKEWS_MS = [0, 120_000, 3_300_000]
 /** Time in which the overlay heals after a crash, and in which every gap is reported, in ms. */
@@ -118,12 +118,12 @@ class Cluster {
       kind === 'queue' && !this.#history.readers.some((one) => one.kind === kind && one.pattern === pattern)
     const { agent, process } = isNewGroup ? this.#running[0]! : chance.pick(this.#running)
     const name = `reader-${this.#history.readers.length}`
-    const isBlocked = (kind === 'log' || kind === 'past') && chance.happens(0.4)
+    const isBlocked = kind !== 'queue' && chance.happens(0.4)
     const options: SubscribeOptions = {
-      stream: { delivery: 'at-least-once' } as const,
+      plain: {},
       log: this.#disks ? { durable: true, name } : ({ from: 'now' } as const),
       past: { from: 'start' } as const,
-      queue: { queue: pattern, delivery: 'at-least-once' } as const
+      queue: { queue: pattern }
     }[kind]
     const subscription = agent.subscribe(pattern, { ...options, ...(isBlocked && { maxQueue: { messages: 40 } }) })
     const what = `${name} on ${process.name}: ${pattern}, ${kind}${isBlocked ? ', blocked' : ''}`

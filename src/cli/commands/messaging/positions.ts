@@ -21,7 +21,7 @@ type Flags = SessionFlags & {
 export const positions: Register = (program, cli) => {
   const group = program
     .command('positions')
-    .description('Manage the positions of replicated subscriptions and queue groups')
+    .description('Manage the positions of durable subscriptions and queue groups')
   const command = (name: string, description: string, example: string): Command =>
     withSession(group.command(name, { isDefault: name === 'list' }).description(description))
       .option('--timeout <ms>', 'how long to wait for the control plane (default: 10000)', milliseconds)
@@ -40,7 +40,7 @@ export const positions: Register = (program, cli) => {
     return await session.call(operation, { pattern, queue, agent, name, from, timeout })
   }
 
-  command('list', 'List positions with their holders, lag and last use', '--json').action(async (flags: Flags) => {
+  command('list', 'List replicated positions with their holders and lag', '--json').action(async (flags: Flags) => {
     const output = new Output(cli, flags)
     await using session = await openSession(cli, flags)
     const rows: string[][] = []
@@ -55,13 +55,12 @@ export const positions: Register = (program, cli) => {
     'Create a position before its first subscriber; an existing one is not moved',
     "'jobs.>' --queue renderers"
   )
-    .option('--from <position>', 'now (default), start, a sequence number, or a time', parseFrom)
+    .option('--from <position>', 'start (default), now, a sequence number, or a time', parseFrom)
     .action(async (pattern: string, flags: Flags) => {
       const reply = (await call('declarePosition', pattern, flags)) as DeclareReply
-      const text = reply.created ? `declared; it skips ${reply.skipped} retained publications` : 'already exists'
-      new Output(cli, flags).value(reply, text)
+      new Output(cli, flags).value(reply, reply.created ? 'declared' : 'already exists')
     })
-  ofOne('delete', 'Delete a position that no subscription holds', "'orders.>' --agent ledger --name audit").action(
+  ofOne('delete', 'Delete a closed position and its backlog', "'orders.>' --agent ledger --name audit").action(
     async (pattern: string, flags: Flags) => {
       if (!(await call('deletePosition', pattern, flags)))
         throw new MeshError('ERR_CONFIG', `There is no such position on "${pattern}". Run "phoenix positions list".`)

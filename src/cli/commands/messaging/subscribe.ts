@@ -29,18 +29,18 @@ export const subscribe: Register = (program, cli) => {
     .argument('<pattern>', '* matches one token, a trailing > matches one or more')
     .option('--count <messages>', 'exit after this many messages', count)
     .addOption(
-      new Option('--overflow <policy>', 'what to do when the output falls behind').choices(
+      new Option('--overflow <policy>', 'deliver at most once, and do this when the output falls behind').choices(
         OVERFLOW_STRATEGIES.filter((name) => OVERFLOW_RULES[name].divertTo === undefined)
       )
     )
     .addOption(
-      new Option('--delivery <guarantee>', 'with at-least-once, a slow reader slows the publishers').choices([
-        'at-most-once',
-        'at-least-once'
-      ])
+      new Option(
+        '--delivery <guarantee>',
+        'at-most-once drops what a slow reader misses (default: at-least-once)'
+      ).choices(['at-most-once', 'at-least-once'])
     )
     .option('--queue <name>', 'join a queue group: each publication goes to one of its members')
-    .option('--durable', 'resume where the last subscription with this --name stopped')
+    .option('--durable', "resume where this --name stopped; it holds the publishers' logs until it is deleted")
     .addOption(
       new Option(
         '--replicated',
@@ -54,8 +54,8 @@ export const subscribe: Register = (program, cli) => {
       examples(
         "subscribe 'orders.*.created'",
         "subscribe 'orders.>' --count 10 --json",
-        "subscribe 'orders.>' --durable --name audit --from start",
-        "subscribe 'jobs.>' --queue workers --delivery at-least-once",
+        "subscribe 'orders.>' --durable --name audit",
+        "subscribe 'jobs.>' --queue workers",
         "subscribe 'orders.>' --replicated --name audit"
       )
     )

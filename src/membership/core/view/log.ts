@@ -5,7 +5,7 @@ import type { Entry } from '../types.ts'
 import { estimateSize, utf8Length } from './encoded-size.ts'
 
 /** Equals the default entry limit. Beyond it, the oldest tombstones expire early. */
-const MAX_TOMBSTONES = 32_768
+const MAX_TOMBSTONES = 81_920
 
 /**
  * Keeps only the newest entry of each key, so its size depends on the number of keys and not of updates. A deletion is

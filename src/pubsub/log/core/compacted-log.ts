@@ -1,16 +1,12 @@
-/** The eviction policy of a publication log: the largest topic loses its oldest entries. */
+/** The eviction policy of a publication log: the oldest entries go, unless a cursor needs them or a flood displaces them. */
 
-import { fairCuts } from '../../core/fair-cuts.ts'
-import { EvictedTopics } from './evicted-topics.ts'
-import { type RetentionBounds, type Span, STEPS, type Step } from './retention.ts'
-import { CAPACITY, isFamily, TopicUsage, weightOf } from './topic-usage.ts'
+import { addUse, type RetentionBounds, STEPS, type Step, type TopicUses, weightOf } from './retention.ts'
+import type { TopicIndex } from './topic-index.ts'
 
-/** The rest of the budget holds the newest entries of any topic, so that live readers get through a burst. */
-const MAX_WEIGHT = CAPACITY / 2
-/** A cut goes well below the maximum, because it may rewrite every pack. */
-const WEIGHT_AFTER_CUT = (CAPACITY * 3) / 8
+/** The newest entries keep this fraction of the limits, whatever the packs hold. */
+const MIN_ROOM = 1 / 8
 /** Packs are read and written whole, so they are merged only up to these sizes. */
-const MAX_PACK_WEIGHT = CAPACITY / 32
+const MAX_PACK_SHARE = 1 / 16
 const MAX_PACK_BYTES = 2 * 2 ** 20
 
 export interface PackEntry {
@@ -25,52 +21,58 @@ export interface PackEntry {
 }
 
 /** Describes an immutable, ordered and non-empty list of entries, which the driver stores. */
-export interface Pack {
+export interface Pack extends Pick<Step, 'last' | 'until' | 'topics'> {
   readonly id: number
   readonly first: number
-  readonly last: number
-  /** The wall-clock times of its first and last entry. */
+  /** The wall-clock time of its first entry. */
   readonly time: number
-  readonly until: number
-  readonly usage: TopicUsage
+  readonly weight: number
+}
+
+/** What the cursors of a log still need. */
+export interface LogNeeds {
+  /** The weight of all needed entries. */
+  readonly weight: number
+  /** A cursor that needs an entry also needs the later ones of its topic. */
+  needs(topic: string, sequence: number): boolean
+  /** An entry was found in storage, or has moved to a pack. A cursor that began before it may not have counted it yet. */
+  weigh(topic: string, sequence: number, size: number): void
 }
 
 /** Decides whether an entry is kept. It must be called once for each entry, in order. */
 export type EntryFilter = (topic: string, size: number, sequence: number, time: number) => boolean
 
-/** The I/O of an eviction. `select` filters the entries that are leaving the contiguous log, or only those in `spans`. */
+/** The I/O of an eviction. `select` filters the entries that are leaving the contiguous log. */
 export type PackRequest =
-  | { kind: 'select'; keeps: EntryFilter; spans: readonly Span[] | undefined }
+  | { kind: 'select'; keeps: EntryFilter }
   | { kind: 'read'; pack: Pack }
   | { kind: 'write'; pack: Pack; entries: readonly PackEntry[] }
 
 type Requests<Result> = Generator<PackRequest, Result, readonly PackEntry[]>
 
-/** The weight that each owner has yet to give up, and the entries given up so far. */
-interface Plan {
-  readonly ownerOf: (name: string) => string
-  readonly cuts: Map<string, number>
-  readonly lost: TopicUsage
-}
-
 /**
- * The older, sparse part of a log. The contiguous part always gives up its oldest entries, and those whose topics need
- * not pay move here, with their sequence numbers.
+ * The older, sparse part of a log. The contiguous part always gives up its oldest entries. Those that a cursor needs
+ * move here with their sequence numbers, so that one cursor does not keep the entries of other topics. So do those of quiet
+ * topics, so that a flood pays for itself.
  *
- * Invariant: every entry up to `through` is in a pack or is covered by `evicted`.
+ * Invariant: every entry up to `through` is in a pack, or the topic index has it as evicted.
  */
 export class CompactedLog {
   readonly #bounds: RetentionBounds
-  readonly evicted = new EvictedTopics()
+  readonly #maxHistory: number
+  readonly #topics: TopicIndex
+  readonly #cursors: LogNeeds
   /** Oldest first. The array is replaced at each change. */
   packs: readonly Pack[] = []
   through = 0
   nextId = 1
-  /** The owners that kept nothing in the last eviction. */
-  #flooding = new Set<string>()
 
-  constructor(bounds: RetentionBounds) {
+  /** `maxHistory` is the weight that packs may keep for no cursor. */
+  constructor(bounds: RetentionBounds, maxHistory: number, topics: TopicIndex, cursors: LogNeeds) {
+    this.#maxHistory = maxHistory
     this.#bounds = bounds
+    this.#topics = topics
+    this.#cursors = cursors
   }
 
   get first(): number {
@@ -79,39 +81,58 @@ export class CompactedLog {
 
   /** The fraction of the limits that is left for the contiguous part. */
   get room(): number {
-    return 1 - Math.min(MAX_WEIGHT, totalWeight(this.packs)) / CAPACITY
+    return Math.max(MIN_ROOM, 1 - totalWeight(this.packs))
+  }
+
+  isNeeded({ topics }: Pick<Step, 'topics'>): boolean {
+    return topics.entries().some(([topic, { last }]) => this.#cursors.needs(topic, last))
   }
 
   /**
-   * Takes over the oldest step of the contiguous part. `remaining` is the usage of the other steps. The log changes
-   * only after the last request, so a driver may abandon the generator.
+   * Takes over the oldest step of the contiguous part. The log changes only after the last request, so a driver may
+   * abandon the generator.
    */
-  *evict(step: Step, remaining: readonly TopicUsage[]): Requests<void> {
-    const expected = step.last - this.through
-    const lost = new TopicUsage()
-    const plan = this.#plan(step.usage, remaining, lost)
-    let packs = yield* this.#cut(this.packs, plan)
-    const { kept, found } = yield* this.#select(step, plan)
+  *evict(step: Step, isExpired = false): Requests<void> {
+    const lost: Pick<PackEntry, 'topic' | 'sequence' | 'time' | 'size'>[] = []
+    const isQuiet = isExpired ? () => false : this.#topics.quiet()
+    const filter =
+      (spares: (topic: string) => boolean): EntryFilter =>
+      (topic, size, sequence, time) => {
+        const isKept = spares(topic) || this.#cursors.needs(topic, sequence)
+        if (!isKept) lost.push({ topic, sequence, time, size })
+        return isKept
+      }
+    let packs = [...this.packs]
+    if (this.#excess(packs) > 0) {
+      const largest = largestBranch(packs)
+      for (const spares of [isQuiet, (topic: string) => branchOf(topic) !== largest, () => false])
+        packs = yield* this.#collect(packs, spares, filter)
+    }
+    const isRead = this.isNeeded(step) || step.topics.keys().some(isQuiet)
+    const keeps = filter(isQuiet)
+    let found = 0
+    const kept = isRead ? yield { kind: 'select', keeps: (...entry) => ++found > 0 && keeps(...entry) } : []
     packs.push(...(yield* this.#write(kept)))
-    if (totalWeight(packs) > MAX_WEIGHT) packs = yield* this.#shrink(packs, lost)
-    packs = yield* this.#merge(packs)
-    if (packs.length !== this.packs.length || packs.some((pack, i) => pack !== this.packs[i])) this.packs = packs
-    this.evicted.add(lost.names)
-    if (found < expected) this.evicted.addUnknown(step.last)
-    this.through = Math.max(this.through, step.last)
-    // Cuts of families are estimates, and may have fallen short.
-    while (totalWeight(this.packs) > MAX_WEIGHT) this.#dropOldest()
+    const merged = yield* this.#merge(packs)
+    if (merged.length !== this.packs.length || merged.some((pack, i) => pack !== this.packs[i])) this.packs = merged
+    for (const { topic, sequence, time, size } of lost)
+      this.#topics.evict(topic, sequence, time, weightOf(size, this.#bounds))
+    for (const { topic, sequence, size } of kept) this.#cursors.weigh(topic, sequence, size)
+    this.discard(isRead ? { ...step, messages: found, topics: new Map() } : step)
   }
 
   /** Like `evict`, but keeps nothing. */
-  discard({ last, messages, usage }: Step): void {
-    this.evicted.add(usage.names)
-    if (messages < last - this.through) this.evicted.addUnknown(last)
-    this.through = Math.max(this.through, last)
+  discard(step: Step): void {
+    this.#forget(step)
+    if (step.messages < step.last - this.through) this.#topics.evictUnknown(step.last)
+    this.through = Math.max(this.through, step.last)
   }
 
   expire(now: number): void {
-    while (this.packs.length > 0 && this.packs[0]!.until < now - this.#bounds.age) this.#dropOldest()
+    const isOver = (pack: Pack): boolean => pack.until < now - this.#bounds.age && !this.isNeeded(pack)
+    if (!this.packs.some(isOver)) return
+    for (const pack of this.packs.filter(isOver)) this.#forget(pack)
+    this.packs = this.packs.filter((pack) => !isOver(pack))
   }
 
   /** Returns a sequence number below all entries here from `time` on, or undefined if there are none. */
@@ -121,91 +142,46 @@ export class CompactedLog {
   }
 
   describe(id: number, entries: readonly PackEntry[]): Pack {
-    const usage = new TopicUsage()
-    for (const { topic, size, sequence, time } of entries)
-      usage.add(topic, weightOf(size, this.#bounds), sequence, time)
-    const [first, last] = [entries[0]!, entries.at(-1)!]
-    return { id, first: first.sequence, last: last.sequence, time: first.time, until: last.time, usage: usage.folded() }
+    const topics: TopicUses = new Map()
+    for (const { topic, sequence, size } of entries) addUse(topics, topic, sequence, weightOf(size, this.#bounds))
+    const weight = entries.reduce((sum, { size }) => sum + weightOf(size, this.#bounds), 0)
+    const { sequence: last, time: until } = entries.at(-1)!
+    return { id, first: entries[0]!.sequence, time: entries[0]!.time, last, until, topics, weight }
   }
 
-  #dropOldest(): void {
-    this.evicted.add(this.packs[0]!.usage.names)
-    this.packs = this.packs.slice(1)
+  #forget({ topics, until }: Pick<Step, 'topics' | 'until'>): void {
+    for (const [topic, { last, weight }] of topics) this.#topics.evict(topic, last, until, weight)
   }
 
-  /**
-   * An owner that has to pay keeps nothing here for as long as it has half as much in the contiguous part as the largest
-   * owner has in all. Otherwise busy topics would have every entry copied, to gain less than a factor of two.
-   */
-  #plan(leaving: TopicUsage, remaining: readonly TopicUsage[], lost: TopicUsage): Plan {
-    const recent = TopicUsage.sum(remaining)
-    const all = TopicUsage.sum([...this.packs.map(({ usage }) => usage), leaving, recent])
-    const ownerOf = all.owners()
-    const weights = weightsOf(all, ownerOf)
-    const cuts = fairCuts(weights, leaving.weight)
-    const largest = weights.reduce((max, [owner, weight]) => Math.max(max, weight - (cuts.get(owner) ?? 0)), 0)
-    const flooding = weightsOf(recent, ownerOf).filter(
-      ([owner, weight]) => 2 * weight >= largest && (cuts.has(owner) || this.#flooding.has(owner))
-    )
-    this.#flooding = new Set(flooding.map(([owner]) => owner))
-    for (const owner of this.#flooding) cuts.set(owner, Number.POSITIVE_INFINITY)
-    return { ownerOf, cuts, lost }
+  #excess(packs: readonly Pack[]): number {
+    return totalWeight(packs) - Math.max(this.#maxHistory, this.#cursors.weight + this.#maxHistory / 4)
   }
 
-  /** Reads as little of a step as possible. `found` counts the entries whose topics are known. */
-  *#select({ usage, spans, messages }: Step, plan: Plan): Requests<{ kept: readonly PackEntry[]; found: number }> {
-    // The usage of a family may include a topic that pays for itself, so only topics settle a loss without a read.
-    const names = usage.names.keys().some(isFamily) ? [] : [...usage.names]
-    const doomed = new Map(names.filter(([topic, { weight }]) => losesAll(plan, topic, weight)))
-    for (const [topic, { last, time }] of doomed) plan.lost.add(topic, 0, last, time)
-    if (doomed.size === usage.names.size) return { kept: [], found: messages }
-    const wanted = spans?.filter(({ topic }) => !doomed.has(topic))
-    let found = wanted?.reduce((unread, { first, last }) => unread - (last - first + 1), messages) ?? 0
-    const filter = this.#filter(plan)
-    const keeps: EntryFilter = (topic, size, sequence, time) => {
-      found++
-      return !doomed.has(topic) && filter(topic, size, sequence, time)
-    }
-    const kept = yield { kind: 'select', keeps, spans: wanted }
-    return { kept, found }
-  }
-
-  #shrink(packs: readonly Pack[], lost: TopicUsage): Requests<Pack[]> {
-    const all = TopicUsage.sum(packs.map(({ usage }) => usage))
-    const ownerOf = all.owners()
-    return this.#cut(packs, { ownerOf, cuts: fairCuts(weightsOf(all, ownerOf), all.weight - WEIGHT_AFTER_CUT), lost })
-  }
-
-  #filter({ ownerOf, cuts, lost }: Plan): EntryFilter {
-    return (topic, size, sequence, time) => {
-      const owner = ownerOf(topic)
-      const cut = cuts.get(owner)
-      if (cut === undefined) return true
-      lost.add(topic, 0, sequence, time)
-      if (cut === Number.POSITIVE_INFINITY) return false
-      const left = cut - weightOf(size, this.#bounds)
-      if (left > 0) cuts.set(owner, left)
-      else cuts.delete(owner)
-      return false
-    }
-  }
-
-  *#cut(packs: readonly Pack[], plan: Plan): Requests<Pack[]> {
-    const keeps = this.#filter(plan)
+  /** While the packs hold too much that no cursor needs, removes the oldest such entries of the topics that are not spared. */
+  *#collect(
+    packs: readonly Pack[],
+    spares: (topic: string) => boolean,
+    filter: (spares: (topic: string) => boolean) => EntryFilter
+  ): Requests<Pack[]> {
+    const keeps = filter(spares)
+    const hasGarbage = ({ topics, first }: Pack): boolean =>
+      topics.keys().some((topic) => !spares(topic) && !this.#cursors.needs(topic, first))
+    let excess = this.#excess(packs)
     const result: Pack[] = []
     for (const pack of packs) {
-      if (pack.usage.names.keys().some((name) => plan.cuts.has(plan.ownerOf(name)))) {
-        const entries = yield { kind: 'read', pack }
-        const kept = entries.filter(({ topic, size, sequence, time }) => keeps(topic, size, sequence, time))
-        result.push(...(yield* this.#write(kept)))
-      } else result.push(pack)
+      const entries = excess > 0 && hasGarbage(pack) ? yield { kind: 'read', pack } : undefined
+      const kept = entries?.filter(({ topic, size, sequence, time }) => keeps(topic, size, sequence, time))
+      const left =
+        kept === undefined || (kept.length > 0 && kept.length === entries!.length) ? [pack] : yield* this.#write(kept)
+      excess -= pack.weight - totalWeight(left)
+      result.push(...left)
     }
     return result
   }
 
   /** Size-tiered merging: there are few packs, and an entry is rewritten a logarithmic number of times. */
   *#merge(packs: readonly Pack[]): Requests<Pack[]> {
-    const max = Math.min(MAX_PACK_WEIGHT, weightOf(MAX_PACK_BYTES, this.#bounds))
+    const max = Math.min(this.#maxHistory * MAX_PACK_SHARE, MAX_PACK_BYTES / this.#bounds.bytes)
     const groups: Pack[][] = []
     const canMerge = (older: Pack[], newer: Pack[]): boolean =>
       totalWeight(older) <= 2 * totalWeight(newer) &&
@@ -233,15 +209,18 @@ export class CompactedLog {
   }
 }
 
-function losesAll({ ownerOf, cuts }: Plan, topic: string, weight: number): boolean {
-  const owner = ownerOf(topic)
-  return (cuts.get(owner) ?? 0) >= (owner === topic ? weight : Number.POSITIVE_INFINITY)
+function branchOf(topic: string): string {
+  return topic.split('.', 1)[0]!
+}
+
+/** The first token whose topics weigh most. */
+function largestBranch(packs: readonly Pack[]): string {
+  const weights = new Map<string, number>()
+  for (const [topic, { weight }] of packs.values().flatMap(({ topics }) => topics))
+    weights.set(branchOf(topic), (weights.get(branchOf(topic)) ?? 0) + weight)
+  return weights.entries().reduce((a, b) => (b[1] > a[1] ? b : a))[0]
 }
 
 function totalWeight(packs: readonly Pack[]): number {
-  return packs.reduce((sum, { usage }) => sum + usage.weight, 0)
-}
-
-function weightsOf(usage: TopicUsage, ownerOf: (name: string) => string): [owner: string, weight: number][] {
-  return Array.from(TopicUsage.sum([usage], ownerOf).names, ([owner, { weight }]) => [owner, weight])
+  return packs.reduce((sum, { weight }) => sum + weight, 0)
 }

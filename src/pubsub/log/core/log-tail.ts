@@ -1,11 +1,11 @@
 /** The in-memory tail of a publication log. */
 
-import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { Head, LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { EntryFilter, PackEntry } from './compacted-log.ts'
 
-/** The bytes that consecutive messages begin with. Heads are compared by identity. */
-interface Head {
-  readonly bytes: Uint8Array
+/** With a `head`, `bytes` are the rest of the message. */
+export interface SplitEntry extends LogEntry {
+  readonly head?: Head | undefined
 }
 
 export interface LogTailLimits {
@@ -15,13 +15,8 @@ export interface LogTailLimits {
 
 export type TailBlock = Pick<Block, 'last' | 'length' | 'select'>
 
-/** Keeps some of the entries that leave a tail, within the same limits. */
-export interface TailEvictor {
-  /** The fraction of the limits that is left for the tail. */
-  readonly room: number
-  /** Called before the first of at least two blocks is dropped. */
-  evict(blocks: readonly TailBlock[], now: number): void
-}
+/** Returns whether the oldest block may leave a tail of that size. */
+export type TailEvictor = (block: TailBlock, tailBytes: number) => boolean
 
 /** The tail is evicted one block at a time, so a full tail holds 15/16 to 16/16 of its limits. */
 const STEPS = 16
@@ -110,18 +105,16 @@ class Block {
     this.#bytes = grown
   }
 
-  sequence(i: number): number {
-    return this.#sequences[i]!
-  }
-
   /** Returns a copy, because blocks are reused. */
-  at(i: number): LogEntry {
-    const head = this.#heads[i]
-    const rest = this.#bytes.subarray(this.#used(i), this.#ends[i])
-    const bytes = new Uint8Array((head?.bytes.length ?? 0) + rest.length)
-    if (head !== undefined) bytes.set(head.bytes)
-    bytes.set(rest, bytes.length - rest.length)
-    return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
+  at(i: number): SplitEntry {
+    const bytes = this.#bytes.slice(this.#used(i), this.#ends[i])
+    return {
+      sequence: this.#sequences[i]!,
+      time: this.#times[i]!,
+      topic: this.#topics[i]!,
+      bytes,
+      head: this.#heads[i]
+    }
   }
 
   /** Returns copies of the entries that pass the filter. */
@@ -154,7 +147,7 @@ class Block {
 
 /**
  * Log tail. Invariants: it holds every entry above `base` in order, and no block is empty. The limits hold unless a
- * single entry exceeds `bytes`.
+ * single entry exceeds `bytes`, or the evictor keeps the oldest block.
  */
 export class LogTail {
   readonly #limits: LogTailLimits
@@ -166,27 +159,14 @@ export class LogTail {
   #messages = 0
   /** The total capacity of the blocks. */
   #bytes = 0
-  base: number
-  evictor: TailEvictor | undefined
+  readonly #evictor: TailEvictor
+  base = 0
 
-  constructor(limits: LogTailLimits, base = 0) {
+  constructor(limits: LogTailLimits, evictor: TailEvictor) {
     this.#limits = limits
     this.#blockMessages = Math.ceil(limits.messages / STEPS)
     this.#blockBytes = Math.ceil(limits.bytes / STEPS)
-    this.base = base
-  }
-
-  /** The most that its blocks can take in memory. */
-  get bytes(): number {
-    return this.#bytes
-  }
-
-  /** Discards all entries and continues after `last`. */
-  clear(last: number): void {
-    this.#blocks.length = 0
-    this.#spare = undefined
-    this.#messages = this.#bytes = 0
-    this.base = last
+    this.#evictor = evictor
   }
 
   /** Copies `bytes`. With a `head`, they are the rest of the message. */
@@ -196,14 +176,15 @@ export class LogTail {
       this.#blocks.push((block = this.#fresh((head?.bytes.length ?? 0) + bytes.length)))
     block.add(sequence, time, topic, bytes, head)
     this.#messages++
-    while (this.#blocks.length > 1 && this.#exceeds(this.evictor?.room ?? 1)) {
-      this.evictor?.evict(this.#blocks, time)
-      this.#drop()
-    }
+    if (block.length === 1) this.trim()
   }
 
-  #exceeds(room: number): boolean {
-    return this.#messages > this.#limits.messages * room || this.#bytes > this.#limits.bytes * room
+  /** The newest block counts as full, because the next call may come only after it is. */
+  trim(): void {
+    const { messages, bytes } = this.#limits
+    const exceeds = (): boolean =>
+      this.#messages - this.#blocks.at(-1)!.length + this.#blockMessages > messages || this.#bytes > bytes
+    while (this.#blocks.length > 1 && exceeds() && this.#evictor(this.#blocks[0]!, this.#bytes)) this.#drop()
   }
 
   #fresh(bytes: number): Block {
@@ -223,30 +204,16 @@ export class LogTail {
     this.#spare = oldest
   }
 
-  /** Removes the entries above `last`, after a failed write. */
-  truncate(last: number): void {
-    for (let block = this.#blocks.at(-1); block !== undefined; block = this.#blocks.at(-1)) {
-      const remaining = block.behind(last)
-      this.#messages -= block.length - remaining
-      block.length = remaining
-      if (remaining > 0) break
-      this.#blocks.pop()
-      this.#bytes -= block.capacity
-    }
-    this.base = Math.min(this.base, last)
-  }
-
-  /** Returns entries in `(after, to]` until their size reaches `bytes`. `after` must be at least `base`. */
-  between(after: number, to: number, bytes: number): LogEntry[] {
-    const found: LogEntry[] = []
+  /** Returns the entries above `after` until their size reaches `bytes`. `after` must be at least `base`. */
+  above(after: number, bytes: number): SplitEntry[] {
+    const found: SplitEntry[] = []
     let size = 0
     for (const block of this.#blocks) {
       if (block.last <= after) continue
       for (let i = block.behind(after); i < block.length && size < bytes; i++) {
-        if (block.sequence(i) > to) return found
         const entry = block.at(i)
         found.push(entry)
-        size += entry.bytes.length
+        size += entry.bytes.length + (entry.head?.bytes.length ?? 0)
       }
       if (size >= bytes) break
     }

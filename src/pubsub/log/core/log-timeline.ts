@@ -38,11 +38,6 @@ export class LogTimeline {
     this.#mergeAt = Math.max(MIN_SPANS, 2 * merged.length)
   }
 
-  /** Removes the spans above `last`, after a failed write. */
-  truncate(last: number): void {
-    this.#spans = this.#spans.filter(({ first }) => first <= last)
-  }
-
   /** Returns a sequence number below all entries published from `time` on, or undefined if there is no such entry. */
   before(time: number): number | undefined {
     const span = this.#spans[this.#spans.findLastIndex(({ end }) => end < time) + 1]

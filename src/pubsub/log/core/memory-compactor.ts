@@ -1,21 +1,21 @@
 /** Runs the evictions of a log without a disk, and holds its packs. */
 
-import { CompactedLog, type Pack, type PackEntry } from './compacted-log.ts'
-import type { TailBlock, TailEvictor } from './log-tail.ts'
-import type { RetentionBounds } from './retention.ts'
-import { TopicUsage, weightOf } from './topic-usage.ts'
+import { CompactedLog, type LogNeeds, type Pack, type PackEntry } from './compacted-log.ts'
+import type { LogTailLimits, TailBlock } from './log-tail.ts'
+import { addUse, type RetentionBounds, type Step, weightOf } from './retention.ts'
+import type { TopicIndex } from './topic-index.ts'
 
-export class MemoryCompactor implements TailEvictor {
+export class MemoryCompactor {
   readonly log: CompactedLog
   readonly #bounds: RetentionBounds
+  readonly #cursors: LogNeeds
   readonly #entries = new WeakMap<Pack, readonly PackEntry[]>()
-  /** The usage of the tail's full blocks, oldest first. A log that never fills up measures nothing. */
-  readonly #usages: TopicUsage[] = []
-  room = 1
 
-  constructor(bounds: RetentionBounds) {
+  /** `bounds` limit what the cursors may hold. Quiet topics may take half as much as the `tail`. */
+  constructor(bounds: RetentionBounds, tail: LogTailLimits, topics: TopicIndex, cursors: LogNeeds) {
     this.#bounds = bounds
-    this.log = new CompactedLog(bounds)
+    this.#cursors = cursors
+    this.log = new CompactedLog(bounds, Math.min(1, tail.bytes / bounds.bytes) / 2, topics, cursors)
   }
 
   read(pack: Pack): readonly PackEntry[] {
@@ -24,28 +24,25 @@ export class MemoryCompactor implements TailEvictor {
 
   expire(now: number): void {
     this.log.expire(now)
-    this.room = this.log.room
   }
 
-  evict(blocks: readonly TailBlock[], now: number): void {
-    const oldest = blocks[0]!
-    for (const block of blocks.slice(this.#usages.length, -1)) this.#usages.push(this.#measure(block))
-    const step = { last: oldest.last, messages: oldest.length, usage: this.#usages.shift()! }
-    const requests = this.log.evict(step, [...this.#usages, this.#measure(blocks.at(-1)!)])
+  /** A block that is mostly needed stays in the tail, which saves copying the backlog of a slow reader. */
+  evict(block: TailBlock, tailBytes: number): boolean {
+    const step: Step = { last: block.last, messages: block.length, until: 0, topics: new Map() }
+    let needed = 0
+    block.select((topic, size, sequence, time) => {
+      addUse(step.topics, topic, sequence, weightOf(size, this.#bounds))
+      step.until = time
+      if (this.#cursors.needs(topic, sequence)) needed++
+      return false
+    })
+    if (2 * needed > block.length && tailBytes < this.log.room * this.#bounds.bytes) return false
+    const requests = this.log.evict(step)
     for (let next = requests.next(); !next.done; ) {
       const request = next.value
       if (request.kind === 'write') this.#entries.set(request.pack, request.entries)
-      next = requests.next(request.kind === 'select' ? oldest.select(request.keeps) : this.read(request.pack))
+      next = requests.next(request.kind === 'select' ? block.select(request.keeps) : this.read(request.pack))
     }
-    this.expire(now)
-  }
-
-  #measure(block: TailBlock): TopicUsage {
-    const usage = new TopicUsage()
-    block.select((topic, size, sequence, time) => {
-      usage.add(topic, weightOf(size, this.#bounds), sequence, time)
-      return false
-    })
-    return usage.folded()
+    return true
   }
 }

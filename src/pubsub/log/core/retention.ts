@@ -1,7 +1,5 @@
 /** Retention limits and time index of the contiguous part of a publication log on disk. */
 
-import { TopicUsage, weightOf } from './topic-usage.ts'
-
 export interface RetentionBounds {
   messages: number
   bytes: number
@@ -13,16 +11,10 @@ export interface RetentionBounds {
 export const STEPS = 64
 /** Bounds what one eviction reads into memory. */
 const MAX_STEP_BYTES = 4 * 2 ** 20
-/** A step with more topics counts them by family. */
-const MAX_STEP_TOPICS = 256
-/** A step whose topic changes more often is read whole when it is evicted. */
-const MAX_SPANS = 512
 
-/** Consecutive entries on one topic. */
-export interface Span {
-  readonly topic: string
-  readonly first: number
-  last: number
+/** The fraction of the limits that an entry takes: of that on messages or of that on bytes, whichever is larger. */
+export function weightOf(size: number, { messages, bytes }: Omit<RetentionBounds, 'age'>): number {
+  return Math.max(1 / messages, size / bytes)
 }
 
 /** Consecutive entries that leave the contiguous part together. */
@@ -30,23 +22,33 @@ export interface Step {
   last: number
   /** Less than its range if entries are damaged. */
   messages: number
-  usage: TopicUsage
-  /** All of its entries, if their topics are recorded. */
-  spans?: Span[] | undefined
+  /** The time of its last entry. */
+  until: number
+  readonly topics: TopicUses
+}
+
+/** The last sequence number and the total weight of each topic's entries. */
+export type TopicUses = Map<string, { last: number; weight: number }>
+
+export function addUse(uses: TopicUses, topic: string, sequence: number, weight: number): void {
+  const use = uses.get(topic)
+  if (use === undefined) uses.set(topic, { last: sequence, weight })
+  else {
+    use.last = sequence
+    use.weight += weight
+  }
 }
 
 interface Mark extends Step {
   first: number
   bytes: number
-  /** The times of the step's first and last record. */
   time: number
-  until: number
 }
 
 /** Sparse index that finds the records beyond the limits and the position of a timestamp. Marks are in order. */
 export class Retention {
   readonly #bounds: RetentionBounds
-  #marks: Mark[] = []
+  readonly #marks: Mark[] = []
   /** The last mark, while it takes records. */
   #open: Mark | undefined
   #messages = 0
@@ -59,28 +61,14 @@ export class Retention {
   add(sequence: number, time: number, topic: string, bytes: number): void {
     let mark = this.#open
     if (mark === undefined || this.#isFull(mark, time)) {
-      this.seal()
-      mark = {
-        first: sequence,
-        last: sequence,
-        messages: 0,
-        bytes: 0,
-        time,
-        until: time,
-        usage: new TopicUsage(),
-        spans: []
-      }
+      mark = { first: sequence, last: sequence, messages: 0, bytes: 0, time, until: time, topics: new Map() }
       this.#marks.push((this.#open = mark))
     }
     mark.last = sequence
     mark.until = time
     mark.messages++
     mark.bytes += bytes
-    mark.usage.add(topic, weightOf(bytes, this.#bounds), sequence, time)
-    const span = mark.spans?.at(-1)
-    if (span?.topic === topic && span.last === sequence - 1) span.last = sequence
-    else if (mark.spans?.length === MAX_SPANS) mark.spans = undefined
-    else mark.spans?.push({ topic, first: sequence, last: sequence })
+    addUse(mark.topics, topic, sequence, weightOf(bytes, this.#bounds))
     this.#messages++
     this.#bytes += bytes
   }
@@ -96,79 +84,44 @@ export class Retention {
 
   /** Makes the next record start a new step. */
   seal(): void {
-    if (this.#open !== undefined) this.#open.usage = this.#open.usage.folded(MAX_STEP_TOPICS)
     this.#open = undefined
   }
 
   /** Estimates the bytes beyond `room`, which is a fraction of the limits. */
   excessBytes(room: number): number {
-    return this.#bytes * (1 - room / Math.max(room, this.#fill(this.#messages, this.#bytes)))
+    return this.#bytes * (1 - room / Math.max(room, this.#fill))
   }
 
-  #fill(messages: number, bytes: number): number {
-    return Math.max(messages / this.#bounds.messages, bytes / this.#bounds.bytes)
+  get #fill(): number {
+    return Math.max(this.#messages / this.#bounds.messages, this.#bytes / this.#bounds.bytes)
   }
 
-  /** The oldest records beyond `room`, up to `written`, and the usage of the others. The newest step always stays. */
-  excess(room: number, written: number): { step: Step; remaining: TopicUsage[] } | undefined {
-    const marks = this.#marks
-    let [count, messages, bytes] = [0, 0, 0]
-    while (count < marks.length - 1 && this.#fill(this.#messages - messages, this.#bytes - bytes) > room) {
-      const mark = marks[count]!
-      const isDistant = count > 0 && (mark.until - marks[0]!.time) * STEPS > this.#bounds.age
-      if (mark.last > written || bytes >= MAX_STEP_BYTES || isDistant) break
-      messages += mark.messages
-      bytes += mark.bytes
-      count++
-    }
-    if (count === 0) return undefined
-    const remaining = marks.map(({ usage }) => usage)
-    const usage = TopicUsage.sum(remaining.splice(0, count))
-    const leaving = marks.slice(0, count)
-    const spans = leaving.every((mark) => mark.spans) ? leaving.flatMap((mark) => mark.spans!) : undefined
-    return { step: { last: marks[count - 1]!.last, messages, usage, spans }, remaining }
+  /** The oldest step, if it is written and the log exceeds `room`. The newest step always stays. */
+  excess(room: number, written: number): Step | undefined {
+    const [oldest, next] = this.#marks
+    return next !== undefined && oldest!.last <= written && this.#fill > room ? oldest : undefined
   }
 
-  /** Removes and returns the expired steps up to `written`. */
-  expire(now: number, written: number): Step[] {
-    return this.#dropWhile(({ last, until }) => last <= written && until < now - this.#bounds.age)
+  /** The oldest step, if it is written and too old. */
+  expired(now: number, written: number): Step | undefined {
+    const [oldest] = this.#marks
+    if (oldest === undefined || oldest.last > written || oldest.until >= now - this.#bounds.age) return undefined
+    if (oldest === this.#open) this.seal()
+    return oldest
   }
 
   dropThrough(sequence: number): void {
-    this.#dropWhile(({ last }) => last <= sequence)
-  }
-
-  #dropWhile(isGone: (mark: Mark) => boolean): Step[] {
-    const kept = this.#marks.findIndex((mark) => !isGone(mark))
-    if (kept < 0) this.#open = undefined
-    const dropped = this.#marks.splice(0, kept < 0 ? this.#marks.length : kept)
-    for (const { messages, bytes } of dropped) {
-      this.#messages -= messages
-      this.#bytes -= bytes
+    while (this.#marks.length > 0 && this.#marks[0]!.last <= sequence) {
+      const mark = this.#marks.shift()!
+      if (mark === this.#open) this.seal()
+      this.#messages -= mark.messages
+      this.#bytes -= mark.bytes
     }
-    return dropped
   }
 
   /** Returns a sequence number below all records published at or after `time`, or 0 if the log is empty. */
   before(time: number): number {
     const mark = this.#marks.find(({ until }) => until >= time) ?? this.#marks.at(-1)
     return (mark?.first ?? 1) - 1
-  }
-
-  /** Removes the records above `last`, after a failed write. The remaining sizes of a divided step are estimates. */
-  truncate(last: number): void {
-    this.#marks = this.#marks.filter(({ first }) => first <= last)
-    const mark = this.#marks.at(-1)
-    if (mark !== this.#open) this.#open = undefined
-    if (mark !== undefined && mark.last > last) {
-      const messages = mark.messages - (mark.last - last)
-      const part = messages / mark.messages
-      const usage = new TopicUsage()
-      for (const [name, use] of mark.usage.names)
-        usage.add(name, Math.ceil(use.weight * part), Math.min(use.last, last), use.time)
-      Object.assign(mark, { last, messages, usage, spans: undefined, bytes: Math.ceil(mark.bytes * part) })
-    }
-    this.#messages = this.#marks.reduce((sum, { messages }) => sum + messages, 0)
-    this.#bytes = this.#marks.reduce((sum, { bytes }) => sum + bytes, 0)
   }
 }

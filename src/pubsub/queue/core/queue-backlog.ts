@@ -3,13 +3,14 @@
 import { RemovableQueue } from '../../../base/core/collections/removable-queue.ts'
 import type { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Settled } from '../../core/queue-types.ts'
-import { weightOf } from '../../core/waits.ts'
 
 /** A publication that a queue group has not finished. */
 export interface WorkItem {
   readonly serial: number
   readonly topic: string
   readonly bytes: Uint8Array
+  /** Its number in this node's log, if it was read from there. */
+  readonly sequence: number | undefined
   /** Set for an orphan, which a member on this node held when its publisher ended. */
   readonly publisher?: string
   /** Set if the work item replays a dead letter. */
@@ -48,8 +49,6 @@ export class QueueBacklog {
   readonly #lanes = new Map<string, RemovableQueue<Ticket>>()
   #all = new RemovableQueue<Ticket>()
   bytes = 0
-  /** The total weight of the work items that have left. */
-  consumed = 0
 
   get length(): number {
     return this.#all.length
@@ -67,6 +66,11 @@ export class QueueBacklog {
     }
     item.ticket = ticket
     this.bytes += item.bytes.length
+  }
+
+  /** Its work items stay in the backlog. */
+  deleteLane(lane: string): void {
+    this.#lanes.delete(lane)
   }
 
   first(lane: string): WorkItem | undefined {
@@ -99,7 +103,6 @@ export class QueueBacklog {
     ticket.item.ticket = undefined
     for (const line of ticket.lines) if (line !== shiftedFrom) line.forget()
     this.bytes -= ticket.item.bytes.length
-    this.consumed += weightOf(ticket.item.bytes.length)
   }
 
   /** Removes all work items and returns them in order. */

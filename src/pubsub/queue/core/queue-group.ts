@@ -5,11 +5,8 @@ import { MAX_BATCH_BYTES } from '../../../../protocols/publish-subscribe/constan
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
 import { LAN_MS, spillDelay } from '../../../base/core/locality.ts'
 import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
-import { matches } from '../../../base/core/topic-pattern.ts'
 import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
 import { PROBE_INTERVAL_MS, PROBE_POLL_MS, type ProbeCandidate } from '../../../routing/core/failure-streak.ts'
-import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
-import type { QueueInterest } from '../../core/interest.ts'
 import {
   lastRetryPatience,
   publicationPolicy,
@@ -18,11 +15,8 @@ import {
   type QueueGroupStatus,
   type QueueWaitReason
 } from '../../core/queue-types.ts'
-import type { AbsentBacklog } from '../../core/route.ts'
-import { type Consumer, MAX_GROWTH, type RemoteObstacle, weightOf } from '../../core/waits.ts'
+import { MemberPools, type MemberState, Pool, type QueueMember, type Vacancy } from './member-pools.ts'
 import { QueueBacklog, type WorkItem } from './queue-backlog.ts'
-import { type UnreadPublication, UnreadPublications } from './unread-publications.ts'
-import { WorkerIdentities } from './worker-identities.ts'
 
 export interface QueueGroupPorts {
   /** Returns a number above all that it returned before, for any group. */
@@ -42,6 +36,8 @@ export interface QueueGroupPorts {
   isSteady?(peer: string): boolean
   /** Whether the peer's members take the orphans of that publisher. */
   takesOrphans?(peer: string, publisher: string, topic: string): boolean
+  /** A member has processed the work item, or all have declined it. */
+  finished?(item: WorkItem): void
   dropped(item: WorkItem, reason: QueueDropReason): void
   /** The work item is not assigned again, and must become a dead letter. */
   gaveUp(item: WorkItem, code: QueueFailure): void
@@ -51,64 +47,32 @@ export interface QueueGroupPorts {
   dispatchAfter(delay: number, purpose?: 'spill'): void
   stalled(reason: QueueWaitReason, messages: number): void
   ejected(peer: string, duration: number): void
-  vacanciesChanged(): void
+  vacanciesChanged?(): void
+  /** The pattern's members or its vacancy have changed. `collects` tells whether its publications belong in the backlog. */
+  poolChanged?(pattern: string, collects: boolean): void
+  /** The group no longer expects reports from the member. */
+  removed?(member: QueueMember): void
+  /** For how many ms a durable group outlasts its last member. */
+  readonly durableRetention?: number
 }
 
 export type QueueFailure = 'ERR_MAX_RETRIES' | 'ERR_POISON' | 'ERR_NO_RESPONDERS'
 
-export interface QueueMember extends QueueInterest {
-  readonly peer: string
-}
-
-interface MemberState extends QueueMember {
-  readonly key: string
-  /** The judge of the members with its pattern, and its identity there. */
-  readonly judge: OutlierDetector<string>
-  readonly worker: string
-  /** Unfinished assignments by tag. */
-  readonly inFlight: Map<number, WorkItem>
-  /** Messages that the next assignment may carry. */
-  credit: number
-  /** The member is waiting for an answer to its request. */
-  pulled: boolean
-  round: number
-  confirmedRound: number
-  isHandoverSent: boolean
-  state: QueueReport['state']
-  /** When to ask the member what it holds, if it holds or could take anything. */
-  probeAt: number
-  /** Set when the member leaves the view: when its assignments are reclaimed. */
-  removeAt: number | undefined
-  /** When its node was declared dead. Undefined if it left by itself, or if its node has returned. */
-  lostAt: number | undefined
-  /** Its node is reconnecting. The group collects for it, and it keeps the assignments that cannot move. */
-  isAbsent?: boolean
-  /** It has left by itself. */
-  hasLeft?: boolean
-}
-
-/** A pattern that has lost its last member. */
-interface Vacancy {
-  readonly until: number
-  /** The reporting node's clock is still being read. Announcing a guess would prolong the vacancy at other nodes. */
-  readonly isProvisional?: boolean
-  /** The member was at least once, so new publications wait for its successor. */
-  readonly collects: boolean
-  /** This node knew the member. Otherwise another node has reported the vacancy. */
-  readonly isFirstHand: boolean
-}
+type MemberTest = (member: MemberState) => boolean
 
 /** How often a member is asked what it holds. This frame is unrelated to the probes of a failing pool. */
 const QUERY_INTERVAL_MS = 5_000
 /** Near members get at least one part in this many of the backlog at a time, however many members are distant. */
 const MAX_NEAR_SPLIT = 4
+/** A paused cursor resumes once the backlog is below this fraction of its limits. */
+const REFILL_LEVEL = 15 / 16
 const NEVER = Number.POSITIVE_INFINITY
 const NO_MEMBERS: ReadonlySet<never> = new Set()
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
 const REJOIN_MS = 10_000
-/** Lanes that no member reads: work items that were failed or declined, and work items that no member matches. */
+/** Lanes that no member reads: work items that were failed or declined, and those of them that await a new member. */
 const REVIEW_LANE = ' review'
 const VACANT_LANE = ' vacant'
 
@@ -130,9 +94,11 @@ export function memberKey(peer: string, member: number): string {
  * A work item that was lost with a member is no longer batched. Before the deciding crash it is a suspect, and its member
  * gets no further work, so that one poison work item does not take others with it.
  *
+ * Dispatches and ticks visit only the pools that have work or a request, so idle patterns cost nothing.
+ *
  * Invariant: a work item is in the backlog, held, or in flight to exactly one member.
  */
-export class QueueGroup implements Consumer {
+export class QueueGroup {
   readonly #limits: QueueGroupLimits
   readonly #ports: QueueGroupPorts
   /** Has a lane for each pattern, and one for each member for the work items that other members failed or declined. */
@@ -140,16 +106,24 @@ export class QueueGroup implements Consumer {
   /** The work items that all members have declined, while a member that has left may return. They block nothing. */
   readonly #held = new QueueBacklog()
   #heldDueAt = NEVER
-  readonly #unread: UnreadPublications
-  readonly #identities = new WorkerIdentities()
-  /** By pattern. A judge outlasts its members while the pattern is vacant. */
-  readonly #judges = new Map<string, OutlierDetector<string>>()
-  /** The member that was served longest ago comes first. */
+  /** Set once a stopping publisher assigns no more log entries: the work items that it leaves to its next process. */
+  #retained: WorkItem[] | undefined
+  readonly #pools = new MemberPools()
+  /** The pools that the next dispatch visits, those with waiting or assigned work items, and those with recent failures. */
+  readonly #due = new Set<Pool>()
+  readonly #busy = new Set<Pool>()
+  readonly #failing = new Set<Pool>()
+  /** The next dispatch visits all busy pools. */
+  #isSweepDue = false
+  /** A new pool may match work items that are not in its lane yet. */
+  #hasStaleLanes = false
   readonly #members = new Map<string, MemberState>()
+  /** The members that have left the view, and that have assignments or a deadline. */
+  readonly #leaving = new Set<MemberState>()
+  #turns = 0
+  #crashes = 0
   /** The assignments of members that were declared dead. If a member returns, its runs are adopted. */
   readonly #lost = new Map<string, { member: MemberState; runs: [tag: number, item: WorkItem][]; until: number }>()
-  readonly #vacant = new Map<string, Vacancy>()
-  #patterns: string[] = []
   /** When the work items in `REVIEW_LANE` must be given new lanes. */
   #reviewAt = NEVER
   /** When a work item last ended, or arrived in an empty backlog. */
@@ -164,198 +138,131 @@ export class QueueGroup implements Consumer {
   constructor(limits: QueueGroupLimits, ports: QueueGroupPorts) {
     this.#limits = limits
     this.#ports = ports
-    this.#unread = new UnreadPublications(limits)
   }
 
   get waiting(): number {
     return this.#backlog.length
   }
 
-  /** Whether the group holds no state worth keeping. */
-  get obsolete(): boolean {
-    return this.#members.size === 0 && this.#vacant.size === 0
+  get retained(): number {
+    return this.#retained?.length ?? 0
   }
 
-  /** Whether `tick` has anything to watch. */
+  /** Whether the group holds no state worth keeping. */
+  get obsolete(): boolean {
+    return this.#members.size + this.#pools.byPattern.size + this.waiting + this.#held.length === 0
+  }
+
+  /** Whether `tick` has anything to watch before `nextExpiry`. */
   get active(): boolean {
-    if (this.waiting + this.#held.length + this.#unread.size + this.#vacant.size + this.#lost.size > 0) return true
-    return this.#members.values().some(({ inFlight, removeAt }) => inFlight.size > 0 || removeAt !== undefined)
+    const watched =
+      this.waiting + this.retained + this.#held.length + this.#busy.size + this.#leaving.size + this.#lost.size
+    return watched > 0 || (this.#members.size === 0 && this.#pools.lingering.size > 0)
+  }
+
+  /** When the first vacancy ends, or Infinity. */
+  get nextExpiry(): number {
+    return this.#pools.expiries.next
   }
 
   status(now: number): QueueGroupStatus {
-    const members = this.#present()
+    const members = [...this.#members.values().filter(({ removeAt }) => removeAt === undefined)]
     const ejected = members.filter((member) => this.#isEjected(member, now)).length
     const stalledFor = this.waiting > 0 ? now - this.#progressAt : 0
-    const isFailing = members.some(({ judge }) => judge.failingFor(now) >= PROBE_INTERVAL_MS)
-    return { active: members.length - ejected, ejected, stalledFor, isFailing }
+    return { active: members.length - ejected, ejected, stalledFor, isFailing: this.#isFailing(now) }
+  }
+
+  #isFailing(now: number): boolean {
+    const isFailing = ({ members, outliers }: Pool) => members.size > 0 && outliers.failingFor(now) >= PROBE_INTERVAL_MS
+    return this.#failing.values().some(isFailing)
   }
 
   /** Whether some members get only probes. */
   isProbing(now: number): boolean {
-    return this.#judges.values().some((judge) => judge.isFailing(now))
+    return this.#failing.size > 0 && this.#failing.values().some(({ outliers }) => outliers.isFailing(now))
   }
 
   /** The current members whose pattern matches the topic. */
   membersFor(topic: string): QueueMember[] {
-    return this.#present().filter(({ pattern }) => matches(pattern, topic))
-  }
-
-  /** The peers that have yet to confirm their latest assignment. */
-  get unconfirmedPeers(): string[] {
-    return this.#present()
-      .filter(({ round, confirmedRound }) => confirmedRound < round)
-      .map(({ peer }) => peer)
-  }
-
-  has(key: string): boolean {
-    return this.#members.has(key)
+    return this.#pools.members(topic)
   }
 
   /** Whether a current member matches the topic. */
   serves(topic: string): boolean {
-    return this.#patterns.some((pattern) => matches(pattern, topic))
+    return this.#pools.matching(topic).some(({ members }) => members.size > 0)
   }
 
   /** Whether publications of the topic belong in the backlog. */
   wants(topic: string): boolean {
-    return this.wanted.some((pattern) => matches(pattern, topic))
+    return this.#pools.matching(topic).some(({ collects }) => collects)
   }
 
-  absentBacklog(topic: string): AbsentBacklog {
-    if (!this.#absent().some(({ pattern }) => matches(pattern, topic))) return undefined
-    return this.#full ? 'full' : 'open'
-  }
-
-  #absent(): IteratorObject<MemberState> {
-    return this.#members.values().filter(({ isAbsent }) => isAbsent)
-  }
-
-  /** The patterns whose publications belong in the backlog. */
-  get wanted(): string[] {
-    return [
-      ...this.#patterns,
-      ...this.#collecting().map(([vacant]) => vacant),
-      ...this.#absent().map(({ pattern }) => pattern)
-    ]
+  /** Whether a member that matches the topic is reconnecting. */
+  hasAbsent(topic: string): boolean {
+    return this.#pools.matching(topic).some(({ absent }) => absent.size > 0)
   }
 
   /** Whether the group counts as a subscription. A publisher that has never seen a member does not rely on one. */
   counts(topic: string): boolean {
-    if (this.serves(topic)) return true
-    return this.#collecting().some(([pattern, { isFirstHand }]) => isFirstHand && matches(pattern, topic))
+    return this.#pools.matching(topic).some(({ vacancy }) => !vacancy || (vacancy.collects && vacancy.isFirstHand))
   }
 
-  /** The patterns that collect publications without a member, once their end is known. */
-  vacancies(): [pattern: string, until: number][] {
-    return Array.from(
-      this.#collecting().filter(([, { isProvisional }]) => !isProvisional),
-      ([pattern, { until }]) => [pattern, until]
-    )
+  /** The pools that collect publications without a member. */
+  get vacant(): ReadonlySet<Pool> {
+    return this.#pools.collecting
   }
 
-  #collecting(): IteratorObject<[string, Vacancy]> {
-    return this.#vacant.entries().filter(([, { collects }]) => collects)
+  /** Whether further publications must wait in the log. An at-most-once group drops its oldest instead. */
+  get isFull(): boolean {
+    return this.acknowledges && (this.#retained !== undefined || this.#isFilledTo(1))
   }
 
-  /** Whether publishers of the topic must wait. A pattern without a member never makes them wait. */
-  blocks(topic: string): boolean {
-    return this.#congested && this.serves(topic)
+  /** Whether enough of the backlog is free to be worth a read of the log. */
+  get hasRoom(): boolean {
+    return this.#retained === undefined && !this.#isFilledTo(REFILL_LEVEL)
   }
 
-  get headroom(): number {
-    const { messages, bytes } = this.#limits
-    return Math.max(
-      0,
-      Math.min(weightOf(0, MAX_GROWTH * messages - this.waiting), MAX_GROWTH * bytes - this.#backlog.bytes)
-    )
-  }
-
-  get consumed(): number {
-    return this.#backlog.consumed
-  }
-
-  members(): RemoteObstacle[] {
-    const names = new Map(this.#present().map(({ peer, queue }) => [peer, queue]))
-    return Array.from(names, ([peer, name]) => ({ peer, via: 'queue', name }))
-  }
-
-  /** Whether making room would drop a work item that a current member is owed at least once. */
-  get #congested(): boolean {
-    if (!this.#full || this.#backlog.lengthOf(VACANT_LANE) === this.waiting) return false
-    return this.#present().some(({ delivery }) => delivery === 'at-least-once')
-  }
-
-  get #full(): boolean {
-    return this.waiting >= this.#limits.messages || this.#backlog.bytes >= this.#limits.bytes
+  #isFilledTo(level: number): boolean {
+    return this.waiting >= level * this.#limits.messages || this.#backlog.bytes >= level * this.#limits.bytes
   }
 
   /** `charges` are those that an earlier dispatcher has counted. */
   push(topic: string, bytes: Uint8Array, now: number, settled?: WorkItem['settled'], charges?: Charges): void {
-    const item = this.#item(topic, bytes, now, settled, charges)
+    this.#add(this.#item(topic, bytes, now, settled, charges), now)
+  }
+
+  /** Adds an entry of this node's log. */
+  pushEntry(topic: string, bytes: Uint8Array, sequence: number, now: number): void {
+    this.#add(this.#item(topic, bytes, now, undefined, undefined, sequence), now)
+  }
+
+  #add(item: WorkItem, now: number): void {
     if (this.waiting === 0) this.#progressAt = now
-    this.latestTopic = topic
+    this.latestTopic = item.topic
     // A replay must not displace other work items. The number of dead letters bounds the excess.
-    while (this.#full && settled === undefined) {
-      const oldest = this.#backlog.take(VACANT_LANE) ?? (this.#congested ? undefined : this.#backlog.take())
-      if (oldest === undefined) break
-      this.#ports.dropped(oldest, 'backlog-full')
-    }
+    while (!this.acknowledges && item.settled === undefined && this.#isFilledTo(1))
+      this.#ports.dropped(this.#backlog.take()!, 'backlog-full')
     this.#enqueue(item, 'back', now)
-  }
-
-  /** The members that a totally ordered publication may name. An absent member reads it from the log if it returns. */
-  candidatesFor(topic: string): (QueueMember & Pick<MemberState, 'isAbsent'>)[] {
-    const present = this.membersFor(topic)
-    return present.length > 0 ? present : [...this.#absent()].filter(({ pattern }) => matches(pattern, topic))
-  }
-
-  /** Keeps the copy until it `wasRead`, in case its member leaves first. */
-  keepUnread(member: QueueMember, copy: UnreadPublication, now: number): void {
-    this.#unread.add(copy)
-    if (this.has(copy.member)) this.#evictUnread(now)
-    else this.#reclaimUnread(member, [copy], now)
-  }
-
-  /** A member reads in log order, so it has missed the earlier copies, for example because it began to read after them. */
-  wasRead(member: QueueMember, copy: UnreadPublication, now: number): void {
-    this.#reclaimUnread(member, this.#unread.before(copy), now)
-    this.#unread.delete(copy)
-  }
-
-  /** A present member reports its own gap if it falls behind the log. */
-  #evictUnread(now: number): void {
-    for (const { member, topic, bytes } of this.#unread.evict(now))
-      if (this.#members.get(member)?.isAbsent) this.#ports.dropped(this.#item(topic, bytes, now), 'backlog-full')
-  }
-
-  /** The member may have read them, because its acknowledgements can be lost. */
-  #reclaimUnread({ delivery }: QueueMember, copies: readonly UnreadPublication[], now: number): void {
-    for (const copy of copies) {
-      this.#unread.delete(copy)
-      if (delivery === 'at-least-once') this.push(copy.topic, copy.bytes, now)
-      else this.#ports.dropped(this.#item(copy.topic, copy.bytes, now), 'member-lost')
-    }
-  }
-
-  /** A new member replaces the absent ones where they have left a topic without any member. */
-  #succeedAbsent({ pattern }: QueueMember, now: number): void {
-    const isUnserved = ({ topic }: UnreadPublication): boolean => matches(pattern, topic) && !this.serves(topic)
-    for (const member of this.#absent())
-      if (member.lostAt !== undefined) this.#reclaimUnread(member, this.#unread.of(member.key).filter(isUnserved), now)
   }
 
   /** Takes over an orphan. It was in this node's memory already, so it displaces nothing. */
   inherit({ publisher, topic, bytes, redeliveries }: Required<AssignedMessage>, now: number): void {
-    if (this.waiting === 0) this.#progressAt = now
-    this.latestTopic = topic
-    this.#enqueue({ ...this.#item(topic, bytes, now), publisher, redeliveries }, 'back', now)
+    this.#add({ ...this.#item(topic, bytes, now), publisher, redeliveries }, now)
   }
 
-  #item(topic: string, bytes: Uint8Array, since: number, settled?: WorkItem['settled'], charges?: Charges): WorkItem {
+  #item(
+    topic: string,
+    bytes: Uint8Array,
+    since: number,
+    settled?: WorkItem['settled'],
+    charges?: Charges,
+    sequence?: number
+  ): WorkItem {
     return {
       serial: this.#ports.serial(),
       topic,
       bytes,
+      sequence,
       settled,
       redeliveries: charges === undefined ? 0 : Math.max(1, charges.retries + charges.crashes),
       declined: undefined,
@@ -370,86 +277,106 @@ export class QueueGroup implements Consumer {
     }
   }
 
-  /** Adds publications that are older than the waiting ones. */
-  prepend(publications: readonly { topic: string; bytes: Uint8Array }[], now: number): void {
-    const later = this.#backlog.clear()
-    for (const { topic, bytes } of publications) this.push(topic, bytes, now)
-    for (const item of later) this.#enqueue(item, 'back', now)
-  }
-
   join(member: QueueMember, now: number): void {
     const key = memberKey(member.peer, member.member)
     this.acknowledges ||= member.delivery === 'at-least-once'
     if (this.#lost.has(key)) this.reconnected(member.peer, now)
     const known = this.#members.get(key)
     if (known !== undefined && known.removeAt === undefined) return
-    if (known === undefined) this.#succeedAbsent(member, now)
     const inFlight = known?.inFlight ?? new Map<number, WorkItem>()
-    const judge = this.#judges.get(member.pattern) ?? new OutlierDetector<string>()
-    this.#judges.set(member.pattern, judge)
-    this.#members.set(key, {
+    const pool = this.#poolOf(member.pattern)
+    const joined: MemberState = {
       ...member,
       key,
-      judge,
-      worker: this.#identities.join(member.peer),
+      pool,
+      worker: pool.nameWorker(member.peer),
       inFlight,
       credit: inFlight.size > 0 ? 0 : 1,
       pulled: false,
       round: 0,
       confirmedRound: 0,
       isHandoverSent: false,
+      turn: ++this.#turns,
+      crashesSeen: this.#crashes,
       state: 'active',
-      probeAt: inFlight.size > 0 ? now : now + QUERY_INTERVAL_MS,
-      removeAt: undefined,
-      lostAt: undefined
-    })
-    if (this.#vacant.delete(member.pattern)) {
-      this.awaitedUntil = now + this.#limits.retention
-      this.#ports.vacanciesChanged()
+      probeAt: inFlight.size > 0 ? now : now + QUERY_INTERVAL_MS
     }
-    this.#reindex(now)
+    pool.members.add(joined)
+    if (known !== undefined) this.#forget(known)
+    this.#members.set(key, joined)
+    if (pool.vacancy !== undefined) {
+      this.awaitedUntil = now + this.#limits.retention
+      this.#setVacancy(pool, undefined)
+    }
+    this.#changed(pool, now)
+  }
+
+  #poolOf(pattern: string): Pool {
+    const { byPattern } = this.#pools
+    if (byPattern.get(pattern) === undefined) {
+      this.#hasStaleLanes ||= this.waiting > 0 && (/[*>]/u.test(pattern) || this.#pools.matching(pattern).length > 0)
+      byPattern.set(pattern, new Pool(pattern))
+    }
+    return byPattern.get(pattern)!
+  }
+
+  #setVacancy(pool: Pool, vacancy: Vacancy | undefined): void {
+    this.#pools.setVacancy(pool, vacancy)
+    this.#ports.vacanciesChanged?.()
+  }
+
+  /** The pool's members or vacancy have changed, so retries and held work items may have other takers. */
+  #changed(pool: Pool, now: number): void {
+    this.#reviewAt = now
+    if (this.#held.length > 0) this.#heldDueAt = now
+    this.#wake(pool)
+    this.#ports.poolChanged?.(pool.pattern, pool.collects)
+  }
+
+  #wake(pool: Pool): void {
+    this.#due.add(pool)
+    this.#busy.add(pool)
   }
 
   /** `failed`: the member was declared dead and did not leave by itself. */
   leave(key: string, failed: boolean, now: number, isAbsent = false): void {
     const member = this.#members.get(key)
     if (member === undefined || member.removeAt !== undefined) return
-    const { pattern, delivery, worker } = member
+    const { pool, delivery } = member
     const collects = delivery === 'at-least-once'
     this.awaitedUntil = now + this.#limits.retention
     member.isAbsent = isAbsent
     member.hasLeft = !failed
     member.removeAt = isAbsent ? NEVER : failed ? now : now + LAST_REPORT_MS
     member.lostAt = failed && collects ? now : undefined
-    this.#identities.leave(worker, now, (gone) => {
-      for (const judge of this.#judges.values()) judge.forget(gone)
-    })
-    if (!this.#present().some((other) => other.pattern === pattern)) {
-      this.#vacant.set(pattern, { until: now + this.#limits.retention, collects, isFirstHand: true })
-      this.#ports.vacanciesChanged()
+    pool.remove(member, now)
+    this.#backlog.deleteLane(key)
+    if (isAbsent) pool.absent.add(member)
+    if (member.inFlight.size > 0) this.#leaving.add(member)
+    if (pool.members.size === 0) {
+      const retention = Math.max(this.#limits.retention, member.isDurable ? (this.#ports.durableRetention ?? 0) : 0)
+      this.#setVacancy(pool, { until: now + retention, collects, isFirstHand: true })
     }
-    this.#reindex(now)
+    this.#changed(pool, now)
     if (isAbsent) this.#failOver(member, now)
-    else if (failed || member.inFlight.size + this.#unread.of(key).length === 0) this.#remove(member, now)
+    else if (failed || member.inFlight.size === 0) this.#remove(member, now)
   }
 
   /** Reclaims an absent member's assignments if they may be repeated and another member can take them. */
   #failOver(member: MemberState, now: number): void {
     if (member.lostAt === undefined) return
-    const canTake = ({ peer, pattern, state }: MemberState): boolean =>
-      state === 'active' &&
-      this.#ports.isSteady!(peer) &&
-      member.inFlight.values().some(({ topic }) => matches(pattern, topic))
-    if (this.#present().some(canTake)) this.#remove(member, now)
+    const canTake = ({ peer, state }: MemberState): boolean => state === 'active' && this.#ports.isSteady!(peer)
+    if (member.inFlight.values().some(({ topic }) => this.#pools.members(topic).some(canTake)))
+      this.#remove(member, now)
   }
 
-  /** The peer is no longer absent. If it `hasReturned`, its announcements may still be on their way. */
-  endAbsence(peer: string, hasReturned: boolean, now: number): void {
-    for (const member of this.#absent()) {
-      if (member.peer !== peer) continue
-      member.removeAt = hasReturned ? now + REJOIN_MS : now
-      if (!hasReturned) this.#remove(member, now)
-    }
+  /** The member's node is no longer absent. If it `hasReturned`, its announcements may still be on their way. */
+  endAbsence(key: string, hasReturned: boolean, now: number): void {
+    const member = this.#members.get(key)
+    if (!member?.isAbsent) return
+    member.removeAt = hasReturned ? now + REJOIN_MS : now
+    this.#leaving.add(member)
+    if (!hasReturned) this.#remove(member, now)
   }
 
   /** Takes back, without a charge, the assignments that a departed member is known not to have received. */
@@ -464,13 +391,34 @@ export class QueueGroup implements Consumer {
    * `until`, a second call may supply it. Returns whether the report was news.
    */
   vacate(pattern: string, until: number | undefined, now: number): boolean {
-    const known = this.#vacant.get(pattern)
+    const known = this.#pools.byPattern.get(pattern)
     const isProvisional = until === undefined
-    if ((known && (isProvisional || !known.isProvisional)) || this.#patterns.includes(pattern)) return false
-    this.acknowledges = true
+    if (known && (isProvisional || !known.vacancy?.isProvisional)) return false
     const bounded = Math.min(until ?? NEVER, now + this.#limits.retention)
-    this.#vacant.set(pattern, { until: bounded, collects: true, isFirstHand: false, isProvisional })
-    this.#ports.vacanciesChanged()
+    this.collect(pattern, { until: bounded, isFirstHand: false, isProvisional }, now)
+    return true
+  }
+
+  /** Collects the publications of a pattern that has no member. */
+  collect(pattern: string, vacancy: Omit<Vacancy, 'collects'>, now: number): void {
+    const pool = this.#poolOf(pattern)
+    this.acknowledges = true
+    this.#setVacancy(pool, { ...vacancy, collects: true })
+    this.#changed(pool, now)
+  }
+
+  /** Stops waiting for a member with the pattern. Returns whether there was a vacancy. */
+  endVacancy(pattern: string, now: number): boolean {
+    const pool = this.#pools.byPattern.get(pattern)
+    if (pool?.vacancy === undefined) return false
+    this.#setVacancy(pool, undefined)
+    this.#pools.byPattern.delete(pattern)
+    this.#failing.delete(pool)
+    pool.absent.clear()
+    this.#changed(pool, now)
+    const unmatched = this.#backlog.itemsOf(pattern).filter(({ topic }) => this.#pools.matching(topic).length === 0)
+    this.#backlog.deleteLane(pattern)
+    for (const item of unmatched) if (this.#backlog.remove(item)) this.#enqueue(item, 'back', now)
     return true
   }
 
@@ -491,32 +439,40 @@ export class QueueGroup implements Consumer {
     }
     for (const { member, runs } of new Set([...own, ...lost])) {
       for (const [tag, item] of runs) if (this.#backlog.remove(item)) member.inFlight.set(tag, item)
-      if (member.inFlight.size > 0) this.#members.set(member.key, member)
+      if (member.inFlight.size === 0) continue
+      this.#members.set(member.key, member)
+      this.#leaving.add(member)
     }
-    for (const member of this.#members.values()) {
+    for (const member of this.#leaving) {
       if (member.lostAt === undefined) continue
       if (!member.isAbsent) member.removeAt = now + REJOIN_MS
       if (member.peer === peer) member.lostAt = undefined
     }
   }
 
-  /** A link to the peer closed, so assignments and reports may have been lost. Returns whether it has members. */
-  unlinked(peer: string, now: number): boolean {
-    const members = [...this.#members.values().filter((member) => member.peer === peer)]
-    for (const member of members) {
-      member.credit = 0
-      // An unanswered probe is repeated by the timer, so that a peer that refuses connections is not dialled in a loop.
-      if (member.confirmedRound === member.round) member.probeAt = 0
-      // Reports travel on that link, so the last one of a member that has left cannot arrive any more.
-      if (member.hasLeft && member.inFlight.size > 0 && this.#unread.of(member.key).length === 0)
-        this.#remove(member, now)
-    }
-    return members.length > 0
+  /** The link to the member's node has closed, so assignments and reports may have been lost. */
+  unlinked(key: string, now: number): void {
+    const member = this.#members.get(key)
+    if (member === undefined) return
+    member.credit = 0
+    // An unanswered probe is repeated by the timer, so that a peer that refuses connections is not dialled in a loop.
+    if (member.confirmedRound === member.round) member.probeAt = 0
+    this.#wake(member.pool)
+    // Reports travel on that link, so the last one of a member that has left cannot arrive any more.
+    if (member.hasLeft && member.inFlight.size > 0) this.#remove(member, now)
+  }
+
+  /** Members may die together. After a crash, each must answer a probe before it can be charged to the lost work items. */
+  #noteCrashes(member: MemberState): void {
+    if (member.crashesSeen < this.#crashes) member.credit = member.probeAt = 0
+    member.crashesSeen = this.#crashes
   }
 
   report(peer: string, report: QueueReport, now: number): void {
     const member = this.#members.get(memberKey(peer, report.member))
     if (member === undefined) return
+    this.#noteCrashes(member)
+    this.#wake(member.pool)
     if (member.state !== report.state) this.#reviewAt = now
     member.state = report.state
     const held = this.#applyOutcomes(member, report, now)
@@ -541,7 +497,7 @@ export class QueueGroup implements Consumer {
       member.inFlight.delete(tag)
       if (outcome === 'declined') item.declined = [...(item.declined ?? []), member.key]
       if (outcome === 'failed' && !this.#failed(member, item, advice, now)) continue
-      if (outcome !== 'failed' && outcome !== 'done') member.judge.itemReturned(item.assignedAt)
+      if (outcome !== 'failed' && outcome !== 'done') member.pool.outliers.itemReturned(item.assignedAt)
       if (outcome === 'interrupted' && !this.#judge(item, outcome, member, now)) continue
       if (outcome !== 'done') returned.push(item)
       else this.#done(member, item, now)
@@ -550,37 +506,34 @@ export class QueueGroup implements Consumer {
     return held
   }
 
-  #done({ judge, worker }: MemberState, item: WorkItem, now: number): void {
+  #done({ pool: { outliers }, worker }: MemberState, item: WorkItem, now: number): void {
     this.#progressAt = now
-    if (!judge.isProven(worker)) this.#reviewAt = now
-    judge.itemSucceeded(worker, item.assignedAt)
-    judge.succeeded(worker, now)
+    if (!outliers.isProven(worker)) this.#reviewAt = now
+    outliers.itemSucceeded(worker, item.assignedAt)
+    outliers.succeeded(worker, now)
     item.settled?.()
+    this.#ports.finished?.(item)
   }
 
   /** Charges a failure to the member, its pool and the work item. Returns whether the work item runs again. */
   #failed(member: MemberState, item: WorkItem, advice: RetryAdvice | undefined, now: number): boolean {
-    const { judge, worker, peer } = member
-    const pool = (): Set<string> => this.#poolOf(member)
-    const wasFailing = judge.isFailing(now)
+    const { worker, peer } = member
+    const { outliers } = member.pool
+    const pool = (): Set<string> => workersOf(member)
+    this.#failing.add(member.pool)
+    const wasFailing = outliers.isFailing(now)
     item.failedAt = now
     // A work item that has failed before says little about the member.
-    const duration = item.charges?.retries || item.charges?.outage ? undefined : judge.failed(worker, now, pool)
-    judge.itemFailed(worker, item.serial, item.assignedAt, now, pool)
-    if (duration !== undefined || judge.isFailing(now) !== wasFailing) this.#reviewAt = now
-    if (duration !== undefined && !judge.isFailing(now)) this.#ports.ejected(peer, duration)
-    const failure = { advice, worker, ranMs: now - item.assignedAt, isPoolFailing: judge.isFailing(now) }
+    const duration = item.charges?.retries || item.charges?.outage ? undefined : outliers.failed(worker, now, pool)
+    outliers.itemFailed(worker, item.serial, item.assignedAt, now, pool)
+    if (duration !== undefined || outliers.isFailing(now) !== wasFailing) this.#reviewAt = now
+    if (duration !== undefined && !outliers.isFailing(now)) this.#ports.ejected(peer, duration)
+    const failure = { advice, worker, ranMs: now - item.assignedAt, isPoolFailing: outliers.isFailing(now) }
     // By default another member gets the work item at once.
     const policy = publicationPolicy(this.#limits.maxRetries, 0)
     const delay = (item.charges ??= new Charges()).fail(failure, policy, now, NO_JITTER)
     item.dueAt = now + (delay ?? 0)
     return this.#charged(item, delay === undefined ? 'ERR_MAX_RETRIES' : undefined, now)
-  }
-
-  /** The identities of the member and of the active members with its pattern. */
-  #poolOf({ worker, pattern }: MemberState): Set<string> {
-    const active = this.#present().filter((one) => one.pattern === pattern && one.state === 'active')
-    return new Set([worker, ...active.map((one) => one.worker)])
   }
 
   /** Charges an attempt that may have started. Returns whether the work item runs again. */
@@ -606,8 +559,10 @@ export class QueueGroup implements Consumer {
 
   /** Assigns waiting work items to the members that have credit. Members on the peer `avoid` are a last resort. */
   dispatch(now: number, avoid?: string): void {
-    if (now >= this.#reviewAt) this.#review(now)
-    const members = this.#eligible(avoid)
+    this.#reassignLanes(now)
+    const pools = this.#takeDue()
+    const members = pools.flatMap((pool) => eligible(pool, avoid)).sort((a, b) => a.turn - b.turn)
+    for (const pool of pools) for (const member of pool.members) this.#noteCrashes(member)
     if (this.waiting > 0 && this.isProbing(now)) this.#probePools(members, now)
     const distant = this.#distant(members, now)
     // Idle loops do not show that a member has CPU time, so near members must ask again for the shares of distant ones.
@@ -615,18 +570,41 @@ export class QueueGroup implements Consumer {
     for (const member of members) {
       // Its own lane has the work items that other members have failed or declined.
       const allowed = distant.has(member) ? Math.min(share, this.#backlog.lengthOf(member.key)) : share
-      const limit = member.judge.isFailing(now) ? 0 : Math.min(member.credit, allowed)
+      const limit = member.pool.outliers.isFailing(now) ? 0 : Math.min(member.credit, allowed)
       const messages = limit > 0 && this.#mayTake(member) ? this.#take(member, limit, true, now) : []
       if (messages.length > 0) this.#send(member, 'work', messages, now)
       else if (member.pulled) this.#send(member, 'empty', [], now)
     }
-    for (const member of this.#present()) {
-      if (now < member.probeAt) continue
-      // Probes would only pile up behind an assignment that is still travelling.
-      const isTravelling = member.confirmedRound < member.round && this.#ports.isTransferring?.(member.peer) === true
-      if (!isTravelling && (member.inFlight.size > 0 || this.#waitingFor(member) > 0))
-        this.#send(member, 'probe', [], now)
+    for (const pool of pools) {
+      let isBusy = this.#backlog.lengthOf(pool.pattern) > 0
+      for (const member of pool.members) {
+        const waiting = this.#waitingFor(member)
+        if (member.inFlight.size + waiting === 0) continue
+        isBusy = true
+        if (now >= member.probeAt) this.#query(member, now)
+        // It was passed over, for example because of its link, its distance or an ejection.
+        if (member.credit > 0 && waiting > 0) this.#due.add(pool)
+      }
+      if (!isBusy) this.#busy.delete(pool)
     }
+  }
+
+  /** The due pools, and the pools that compete with them for their oldest work items. */
+  #takeDue(): Pool[] {
+    const pools = new Set(this.#isSweepDue ? this.#busy : this.#due)
+    this.#isSweepDue = false
+    this.#due.clear()
+    for (const { pattern } of this.#pools.byPattern.size > 1 ? [...pools] : []) {
+      const oldest = this.#backlog.first(pattern)
+      if (oldest !== undefined) for (const pool of this.#pools.matching(oldest.topic)) pools.add(pool)
+    }
+    return [...pools]
+  }
+
+  #query(member: MemberState, now: number): void {
+    // Probes would only pile up behind an assignment that is still in transit.
+    if (member.confirmedRound >= member.round || !this.#ports.isTransferring?.(member.peer))
+      this.#send(member, 'probe', [], now)
   }
 
   /**
@@ -642,16 +620,18 @@ export class QueueGroup implements Consumer {
     const ranked = members
       .map((member, index) => ({ member, distance: Math.max(floor, distances[index]!) }))
       .sort((a, b) => a.distance - b.distance)
-    const able = ranked.filter(({ member }) => this.#isAble(member, now))
+    const nearest = new Map<Pool, number>()
+    for (const { member, distance } of ranked)
+      if (!nearest.has(member.pool) && this.#isAble(member, now)) nearest.set(member.pool, distance)
     // A backlog that is half full would soon block its publishers, or drop work items.
-    const isFilling = 2 * this.waiting >= this.#limits.messages || 2 * this.#backlog.bytes >= this.#limits.bytes
+    const isFilling = this.#isFilledTo(1 / 2)
     const delays = new Map<MemberState, number>()
     const distant = new Set<MemberState>()
     let wait = NEVER
     for (const { member, distance } of ranked) {
       const oldest = this.#backlog.first(member.pattern)
-      const near = oldest && able.find((other) => matches(other.member.pattern, oldest.topic))
-      const delay = near === undefined ? 0 : spillDelay(near.distance, distance)
+      const near = oldest ? this.#pools.matching(oldest.topic).flatMap((pool) => nearest.get(pool) ?? []) : []
+      const delay = near.length === 0 ? 0 : spillDelay(Math.min(...near), distance)
       delays.set(member, delay)
       const left = delay === 0 || isFilling ? 0 : oldest!.since + delay - now
       if (left <= 0) continue
@@ -665,7 +645,7 @@ export class QueueGroup implements Consumer {
 
   /** Whether it is worth waiting for the member. */
   #isAble(member: MemberState, now: number): boolean {
-    return member.state === 'active' && !member.judge.isFailing(now) && !this.#isEjected(member, now)
+    return member.state === 'active' && !member.pool.outliers.isFailing(now) && !this.#isEjected(member, now)
   }
 
   /** A probe comes from its member's own lanes, so it follows the rules for retries. */
@@ -676,11 +656,11 @@ export class QueueGroup implements Consumer {
       isLast: charges?.isLast(this.#limits.maxRetries) ?? this.#limits.maxRetries === 0,
       patience
     })
-    const idle = members.filter((one) => one.judge.isFailing(now) && one.credit > 0 && this.#mayTake(one))
-    const wasProbed = ({ judge, worker }: MemberState): number => Number(judge.isEjected(worker, now))
+    const idle = members.filter((one) => one.pool.outliers.isFailing(now) && one.credit > 0 && this.#mayTake(one))
+    const wasProbed = ({ pool, worker }: MemberState): number => Number(pool.outliers.isEjected(worker, now))
     for (const member of idle.sort((a, b) => wasProbed(a) - wasProbed(b))) {
       const items = (): WorkItem[] => this.#backlog.itemsOf(member.key, member.pattern)
-      const item = member.judge.nextProbe(now, items, describe, () => this.#poolOf(member))
+      const item = member.pool.outliers.nextProbe(now, items, describe, () => workersOf(member))
       if (item === undefined) continue
       this.#backlog.remove(item)
       this.#send(member, 'work', [this.#assign(member, item, now)], now)
@@ -689,49 +669,54 @@ export class QueueGroup implements Consumer {
     this.#ports.dispatchAfter(PROBE_POLL_MS)
   }
 
+  /** Stops assigning log entries, because the next process of this node will find them on disk. */
+  retainEntries(): void {
+    this.#hasStaleLanes ||= this.#retained === undefined
+    this.#retained ??= []
+  }
+
   /**
    * Splits the backlog among the members regardless of credit, because the publisher `self` is stopping. Returns the
-   * number of work items whose handover is unconfirmed; call it again until that is 0.
+   * number of work items whose handover is unconfirmed; call it again until that is 0. If the log `isStored`, its
+   * entries in flight are not handed over, and count until they end.
    */
-  handOver(now: number, self: string): number {
-    const members = this.#eligible(self)
+  handOver(now: number, self: string, isStored: boolean): number {
     // These work items cannot move again, so they avoid the members that are likely to fail them.
     const isFit = (one: MemberState): boolean =>
-      one.state === 'active' && !one.judge.isSuspect(one.worker) && !this.#isEjected(one, now)
-    const takers = members.filter(
-      (one) => isFit(one) || !members.some((other) => other.pattern === one.pattern && isFit(other))
-    )
-    this.#review(now, takers)
-    const share = Math.ceil(this.waiting / takers.length)
+      one.state === 'active' && !one.pool.outliers.isSuspect(one.worker) && !this.#isEjected(one, now)
+    const takersOf = (pool: Pool): MemberState[] => preferring(eligible(pool, self), isFit)
+    this.#reassignLanes(now)
+    this.#review(now, (member) => takersOf(member.pool).includes(member))
+    const members = [...this.#busy].flatMap((pool) => eligible(pool, self)).sort((a, b) => a.turn - b.turn)
+    const takers = new Set(this.#busy.values().flatMap(takersOf))
+    const share = Math.ceil(this.waiting / takers.size)
     let unconfirmed = 0
     for (const member of members) {
+      const stored = isStored ? [...member.inFlight.values()].filter(({ sequence }) => sequence).length : 0
       if (member.confirmedRound === member.round || !member.isHandoverSent) {
-        const messages = takers.includes(member) ? this.#take(member, share, false, now) : []
-        const mustKeep = member.inFlight.size > 0 && !member.isHandoverSent
+        const messages = takers.has(member) ? this.#take(member, share, false, now) : []
+        const mustKeep = member.inFlight.size > stored && !member.isHandoverSent
         if (messages.length > 0 || mustKeep) this.#send(member, 'handover', messages, now)
       }
       if (member.confirmedRound < member.round) unconfirmed += member.inFlight.size + this.#waitingFor(member)
+      else unconfirmed += stored
     }
     return unconfirmed
   }
 
   /** Expires departed members and their patterns, and reports a backlog that does not move. */
   tick(now: number): void {
-    this.#evictUnread(now)
-    for (const member of this.#members.values()) {
-      if (member.removeAt !== undefined && now >= member.removeAt) this.#remove(member, now)
+    const { expiries, lingering } = this.#pools
+    this.#isSweepDue = true
+    for (const member of this.#leaving) {
+      if (now >= member.removeAt!) this.#remove(member, now)
       else if (member.isAbsent) this.#failOver(member, now)
     }
     for (const [key, { until }] of this.#lost) if (now >= until) this.#lost.delete(key)
-    for (const [pattern, { until, collects }] of this.#vacant) {
-      const isNeeded = collects || this.waiting > 0 || this.#members.size > 0
-      if (isNeeded && now < until) continue
-      this.#vacant.delete(pattern)
-      this.#ports.vacanciesChanged()
-      this.#reindex(now)
-    }
-    if (now >= this.#heldDueAt) for (const item of this.#release()) this.#enqueue(item, 'back', now)
-    const isFailing = this.waiting > 0 && this.status(now).isFailing
+    while (now >= expiries.next) this.endVacancy(expiries.first!.pattern, now)
+    if (this.waiting + this.#members.size === 0) for (const { pattern } of lingering) this.endVacancy(pattern, now)
+    for (const pool of this.#failing) if (!pool.outliers.hasFailures) this.#failing.delete(pool)
+    const isFailing = this.waiting > 0 && this.#isFailing(now)
     if (isFailing) this.#reportWait('failing', now)
     const reason = this.#waitReason(now)
     if (reason !== undefined && !(isFailing && reason === 'no-progress')) this.#reportWait(reason, now)
@@ -744,13 +729,11 @@ export class QueueGroup implements Consumer {
     this.#ports.stalled(reason, this.waiting)
   }
 
-  /** Ends the group because its publisher stops. */
+  /** Ends the group because its publisher stops. The log entries in flight stay unfinished. */
   close(): void {
-    for (const item of this.#backlog.clear()) this.#ports.dropped(item, 'closed')
+    for (const item of [...this.#backlog.clear(), ...(this.#retained ?? [])]) this.#ports.dropped(item, 'closed')
     for (const item of this.#release()) this.#ports.dropped(item, item.redeliveries > 0 ? 'closed' : 'filtered')
-    for (const { key, inFlight, isHandoverSent, removeAt } of this.#members.values()) {
-      for (const { topic, bytes } of removeAt === undefined ? [] : this.#unread.of(key))
-        this.#ports.dropped(this.#item(topic, bytes, 0), 'closed')
+    for (const { inFlight, isHandoverSent, removeAt } of this.#members.values()) {
       for (const item of inFlight.values()) {
         if (removeAt !== undefined && !isHandoverSent) this.#ports.dropped(item, 'closed')
         else item.settled?.('closed')
@@ -759,28 +742,19 @@ export class QueueGroup implements Consumer {
   }
 
   #waitReason(now: number): QueueWaitReason | undefined {
-    if (this.#backlog.lengthOf(VACANT_LANE) > 0) return 'no-members'
-    if (this.#congested) return 'backlog-full'
+    const isUnserved = ({ pattern, vacancy }: Pool): boolean => {
+      const oldest = vacancy && this.#backlog.first(pattern)
+      return oldest !== undefined && !this.serves(oldest.topic)
+    }
+    if (this.#backlog.lengthOf(VACANT_LANE) > 0 || this.#busy.values().some(isUnserved)) return 'no-members'
+    if (this.acknowledges && this.#isFilledTo(1)) return 'backlog-full'
     return this.waiting > 0 && now - this.#progressAt >= STALL_LIMIT_MS ? 'no-progress' : undefined
   }
 
-  #present(): MemberState[] {
-    return [...this.#members.values()].filter(({ removeAt }) => removeAt === undefined)
-  }
-
-  #eligible(avoid: string | undefined): MemberState[] {
-    const members = this.#present().filter(({ state }) => state !== 'draining')
-    const hasStandIn = (pattern: string): boolean =>
-      members.some((one) => one.peer !== avoid && one.pattern === pattern)
-    return members.filter(({ peer, pattern }) => peer !== avoid || !hasStandIn(pattern))
-  }
-
   /** An ejection applies only while another member can do the work. */
-  #isEjected({ judge, worker, pattern }: MemberState, now: number): boolean {
-    if (!judge.isEjected(worker, now) || judge.isFailing(now)) return false
-    return this.#present().some(
-      (other) => other.pattern === pattern && other.state === 'active' && !judge.isEjected(other.worker, now)
-    )
+  #isEjected({ pool: { outliers, members }, worker }: MemberState, now: number): boolean {
+    if (!outliers.isEjected(worker, now) || outliers.isFailing(now)) return false
+    return members.values().some((other) => other.state === 'active' && !outliers.isEjected(other.worker, now))
   }
 
   #waitingFor({ key, pattern }: MemberState): number {
@@ -795,7 +769,7 @@ export class QueueGroup implements Consumer {
   #take(member: MemberState, limit: number, isolate: boolean, now: number): AssignedMessage[] {
     const isEjected = this.#isEjected(member, now)
     // Only different work items show whether the pool is failing, so retries wait until new work items have decided that.
-    const newFirst = member.judge.hasStreak && !isEjected
+    const newFirst = member.pool.outliers.hasStreak && !isEjected
     const messages: AssignedMessage[] = []
     const maxBytes = this.#ports.batchBytes?.(member.peer) ?? MAX_BATCH_BYTES
     const delayed: WorkItem[] = []
@@ -807,7 +781,7 @@ export class QueueGroup implements Consumer {
         (isEjected ? undefined : this.#backlog.take(member.pattern))
       if (item === undefined) break
       const isLast = item.charges?.isLast(this.#limits.maxRetries) === true
-      if (isLast && now < item.failedAt + member.judge.lastRetryDelay(now)) {
+      if (isLast && now < item.failedAt + member.pool.outliers.lastRetryDelay(now)) {
         delayed.push(item)
         continue
       }
@@ -823,7 +797,7 @@ export class QueueGroup implements Consumer {
     if (delayed.length > 0) {
       const failedAt = delayed.reduce((first, item) => Math.min(first, item.failedAt), now)
       this.#requeue(delayed, now)
-      this.#ports.dispatchAfter(failedAt + member.judge.lastRetryDelay(now) - now)
+      this.#ports.dispatchAfter(failedAt + member.pool.outliers.lastRetryDelay(now) - now)
     }
     if (messages.length === 1) member.inFlight.get(messages[0]!.tag)!.alone = true
     return messages
@@ -841,16 +815,13 @@ export class QueueGroup implements Consumer {
 
   #send(member: MemberState, mode: QueueAssignment['mode'], messages: AssignedMessage[], now: number): void {
     member.pulled = false
-    member.isHandoverSent ||= mode === 'handover'
     if (mode !== 'empty') {
       member.round = this.#ports.serial()
       member.credit = 0
     }
     if (mode === 'probe') member.probeAt = now + QUERY_INTERVAL_MS
-    if (messages.length > 0) {
-      this.#members.delete(member.key)
-      this.#members.set(member.key, member)
-    }
+    member.isHandoverSent ||= mode === 'handover'
+    if (messages.length > 0) member.turn = ++this.#turns
     this.#ports.send(member.peer, { member: member.member, round: member.round, mode, messages })
   }
 
@@ -862,14 +833,20 @@ export class QueueGroup implements Consumer {
       // A dead letter cannot be taken back, so it waits for evidence that this node's own network works.
       if (now < lostAt + STALL_LIMIT_MS && inFlight.values().some(isLastCrash) && this.#ports.isolated()) return
       this.#lost.set(key, { member, runs: [...inFlight], until: lostAt + this.#limits.retention })
-      // Other members may have died at the same time. They must answer a probe before they can be charged to these
-      // work items.
-      for (const other of this.#members.values()) other.credit = other.probeAt = 0
+      this.#crashes++
+      this.#isSweepDue = true
     }
-    this.#members.delete(key)
-    member.isAbsent = false
+    this.#forget(member)
+    this.#ports.removed?.(member)
     this.#reclaim(member, lostAt === undefined ? 'interrupted' : 'crashed', now, () => true)
-    this.#reclaimUnread(member, this.#unread.of(key), now)
+  }
+
+  #forget(member: MemberState): void {
+    const { key, pool } = member
+    this.#members.delete(key)
+    this.#leaving.delete(member)
+    member.isAbsent = false
+    if (pool.absent.delete(member)) this.#ports.poolChanged?.(pool.pattern, pool.collects)
   }
 
   /** Takes back assignments whose outcome the member has not reported. */
@@ -893,21 +870,24 @@ export class QueueGroup implements Consumer {
     for (const item of items.sort((a, b) => b.serial - a.serial)) this.#enqueue(item, 'front', now)
   }
 
-  /** `takers` are the members that share a handover. */
-  #enqueue(item: WorkItem, end: 'front' | 'back', now: number, takers?: MemberState[]): void {
+  /** `isTaker` selects the members that share a handover. */
+  #enqueue(item: WorkItem, end: 'front' | 'back', now: number, isTaker?: MemberTest): void {
     const { topic, declined, charges, redeliveries, settled } = item
-    const isMatch = (pattern: string): boolean => matches(pattern, topic)
+    const pools = this.#pools.matching(topic)
     const hasFailed = charges !== undefined && (charges.failedOn.length > 0 || charges.lastOn !== undefined)
     const suitsAll = declined === undefined && !hasFailed && item.publisher === undefined
-    const lanes = suitsAll ? this.#patterns.filter(isMatch) : this.#retryLanes(item, now, takers)
-    if (lanes.length > 0) this.#backlog.add(item, lanes, end)
-    else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(item, [VACANT_LANE], end)
+    const lanes = suitsAll ? pools.map(({ pattern }) => pattern) : this.#retryLanes(item, now, isTaker)
+    for (const pool of pools) this.#wake(pool)
+    if (this.#retained !== undefined && item.sequence !== undefined) this.#retained.push(item)
+    else if (lanes.length > 0) this.#backlog.add(item, lanes, end)
+    else if (pools.some(({ vacancy }) => vacancy)) this.#backlog.add(item, [REVIEW_LANE, VACANT_LANE], end)
     else if (this.#hold(item, now)) return
     else if (hasFailed) this.#ports.gaveUp(item, 'ERR_NO_RESPONDERS')
     else if (declined === undefined || redeliveries > 0 || settled !== undefined)
       this.#ports.dropped(item, 'no-members')
     // A new work item that every member declined is not a loss, unless a member that has left may have wanted it.
     else if (item.heldUntil !== undefined) this.#ports.dropped(item, 'filtered')
+    else this.#ports.finished?.(item)
   }
 
   /** A work item keeps its first deadline. One with `settled` is stored elsewhere, so its owner decides. */
@@ -931,13 +911,14 @@ export class QueueGroup implements Consumer {
   #retryLanes(
     { topic, declined, charges, failedAt, dueAt, publisher }: WorkItem,
     now: number,
-    takers: MemberState[] | undefined
+    isTaker: MemberTest | undefined
   ): string[] {
-    const matching = this.#present()
-      .filter(({ key, pattern }) => matches(pattern, topic) && !declined?.includes(key))
+    const matching = this.#pools
+      .members(topic)
+      .filter(({ key }) => !declined?.includes(key))
       .filter(({ peer }) => publisher === undefined || this.#ports.takesOrphans?.(peer, publisher, topic))
     if (matching.length === 0) return []
-    const able = preferring(matching, (one) => takers?.includes(one) ?? one.state === 'active')
+    const able = preferring(matching, isTaker ?? ((one) => one.state === 'active'))
     const { failedOn = [], lastOn } = charges ?? {}
     const { members, until } =
       now < dueAt
@@ -948,7 +929,7 @@ export class QueueGroup implements Consumer {
     const others = preferring(members, ({ worker }) => worker !== lastOn)
     this.#reviewAt = Math.min(this.#reviewAt, until)
     // A handover cannot wait for the retry delay.
-    return [REVIEW_LANE, ...(takers !== undefined && members.length === 0 ? able : others).map(({ key }) => key)]
+    return [REVIEW_LANE, ...(isTaker !== undefined && members.length === 0 ? able : others).map(({ key }) => key)]
   }
 
   /**
@@ -962,7 +943,7 @@ export class QueueGroup implements Consumer {
     now: number
   ): { members: MemberState[]; until: number } {
     const after = (base: number, max?: number): number => failedAt + backoff(base, failedOn.length - 1, max)
-    const isProven = ({ judge, worker }: MemberState): boolean => judge.isProven(worker)
+    const isProven = ({ pool, worker }: MemberState): boolean => pool.outliers.isProven(worker)
     const admitted = preferring(members, (one) => !this.#isEjected(one, now))
     // Until another member has finished a work item, an ejection may be the fault of the work items.
     const usable = admitted.some(isProven) ? admitted : members
@@ -977,24 +958,37 @@ export class QueueGroup implements Consumer {
     let until = after(RETRY_BASE, RETRY_MAX)
     if (!usable.some(isProven)) {
       // The member that did the work may be restarting.
-      for (const [worker, leftAt] of this.#identities.departed)
-        if (usable.some(({ judge }) => judge.isProven(worker))) until = Math.max(until, leftAt + STALL_LIMIT_MS)
+      for (const { departed, outliers } of new Set(usable.map(({ pool }) => pool)))
+        for (const [worker, leftAt] of departed)
+          if (outliers.isProven(worker)) until = Math.max(until, leftAt + STALL_LIMIT_MS)
     }
     return now < until ? { members: [], until } : { members: preferring(usable, isProven), until: NEVER }
   }
 
-  #review(now: number, takers?: MemberState[]): void {
+  #review(now: number, isTaker?: MemberTest): void {
     this.#reviewAt = NEVER
     const items = Array.from({ length: this.#backlog.lengthOf(REVIEW_LANE) }, () => this.#backlog.take(REVIEW_LANE)!)
-    for (const item of items) this.#enqueue(item, 'back', now, takers)
+    for (const item of items) this.#enqueue(item, 'back', now, isTaker)
   }
 
-  #reindex(now: number): void {
-    this.#patterns = [...new Set(this.#present().map(({ pattern }) => pattern))]
-    const isKnown = (pattern: string): boolean => this.#patterns.includes(pattern) || this.#vacant.has(pattern)
-    for (const pattern of this.#judges.keys()) if (!isKnown(pattern)) this.#judges.delete(pattern)
-    for (const item of [...this.#backlog.clear(), ...this.#release()]) this.#enqueue(item, 'back', now)
+  /** It runs before a dispatch, so that many changes of members share one pass. */
+  #reassignLanes(now: number): void {
+    if (this.#hasStaleLanes) for (const item of this.#backlog.clear()) this.#enqueue(item, 'back', now)
+    this.#hasStaleLanes = false
+    if (now >= this.#reviewAt) this.#review(now)
+    if (now >= this.#heldDueAt) for (const item of this.#release()) this.#enqueue(item, 'back', now)
   }
+}
+
+/** The pool's members that take work. Those on the peer `avoid` are a last resort. */
+function eligible({ members }: Pool, avoid: string | undefined): MemberState[] {
+  const taking = [...members].filter(({ state }) => state !== 'draining')
+  return avoid === undefined ? taking : preferring(taking, ({ peer }) => peer !== avoid)
+}
+
+/** The names of the member and of the active members in its pool. */
+function workersOf({ worker, pool }: MemberState): Set<string> {
+  return new Set([worker, ...pool.members.values().flatMap((one) => (one.state === 'active' ? [one.worker] : []))])
 }
 
 /** The items that pass the test, or all items if none does. */

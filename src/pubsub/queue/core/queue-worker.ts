@@ -24,7 +24,7 @@ const UNREAD_MS = 5_000
 /** Bounds the failure counts of messages that cannot go back to a publisher. */
 const MAX_CHARGED = 4_096
 
-/** One run of one publisher, as a member sees it. */
+/** One process of one publisher, as a member sees it. */
 interface Source {
   readonly peer: string
   readonly session: number
@@ -55,11 +55,11 @@ export interface ReceivedAssignment extends QueueAssignment {
 
 export interface Task extends AssignedMessage {
   readonly publisher: string
-  /** Undefined for a message that was sent to all members, which chose this one by hash. */
+  /** Undefined for a replayed dead letter. */
   readonly source?: Source
-  /** Set if the task comes from the log of a consensus group. */
+  /** Set if the task comes from the replicated log. */
   readonly isCommitted?: boolean
-  /** Set if that is the topics group. `after` is its sequence number. */
+  /** Its place in that log. `after` is its sequence number. */
   readonly cursor?: Cursor | undefined
   /** Set if the task replays a dead letter. */
   readonly settled?: Settled | undefined

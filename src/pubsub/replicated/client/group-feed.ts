@@ -17,8 +17,8 @@ import { replicatedGapError } from '../../common/gaps.ts'
 import type { SteadyClock } from '../../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress, PubSubEvent } from '../../common/types.ts'
-import type { CursorStore } from '../../log/cursor-store.ts'
 import type { LogStart } from '../../log/log-start.ts'
+import type { PositionStore } from '../../reader/position-store.ts'
 import { FinishedEntries } from '../../subscription/core/finished-entries.ts'
 import type { ReliableSubscription, ReplicatedFeed } from '../../subscription/reliable-subscription.ts'
 import type { OrderedCursors } from '../cursors.ts'
@@ -38,7 +38,7 @@ export interface GroupFeedComponents {
   readonly subscription: ReliableSubscription
   readonly from: LogStart
   /** Undefined unless the subscription is durable. `record` says how it was created. */
-  readonly stored: { readonly cursors: OrderedCursors; readonly record: CursorStore } | undefined
+  readonly stored: { readonly cursors: OrderedCursors; readonly record: PositionStore } | undefined
   /** Set if the group keeps the position. */
   readonly consumer: ConsumerName | undefined
   /** Time between cursor writes, in ms. */
@@ -78,23 +78,25 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   }
 
   async #start(): Promise<void> {
-    const { steady, client, subscription, stored, own, consumer } = this.#c
+    const { steady, client, subscription, stored, own } = this.#c
     const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
     try {
-      const known = stored && (await stored.cursors.load(REPLICATED_LOG))
+      // The record is read before this subscription can write its own, so it is that of an earlier holder.
+      const [record, known] = stored
+        ? await Promise.all([stored.record.load(), stored.cursors.load(REPLICATED_LOG)])
+        : []
       this.#finished = new FinishedEntries(known?.finished)
       if (known !== undefined)
         return this.#begin({ after: known.position, run: known.mark?.index ?? 0, since: known.mark?.checksum })
-      const record = await stored?.record.load()
-      const created = record ? await stored!.record.fromStored(record.created, steady) : subscription.created
-      const located = locateFrom(record?.from ?? this.#c.from, locate)
-      const since = Math.min(created, subscription.created)
+      // If that holder never learned where the log ended, only a wall clock could tell now.
+      const located =
+        locateFrom(record?.from ?? this.#c.from, locate) ?? (record && locate({ op: 'locate', sequence: 0 }))
+      if (located !== undefined) return this.#begin(await located)
+      const age = (): number => steady.now() - subscription.created
       // A subscription with a replicated position may have waited long for the group before this feed began.
-      const isOwed = since < subscription.created || steady.now() - since >= READY_TIMEOUT_MS
-      const age = (): number | undefined => (this.#isLate || isOwed ? steady.now() - since : undefined)
-      const start = await (located ?? locateEnd(locate, age))
-      this.#begin(located === undefined ? { after: Math.min(start.after, own.after), run: start.run } : start)
-      if (consumer !== undefined) client.countSkipped(consumer, this.#cursor.after, subscription.signal)
+      const hasWaited = age() >= READY_TIMEOUT_MS
+      const end = await locateEnd(locate, () => (this.#isLate || hasWaited ? age() : undefined))
+      this.#begin({ after: Math.min(end.after, own.after), run: end.run })
     } finally {
       own.stop()
     }

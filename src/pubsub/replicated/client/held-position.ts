@@ -8,7 +8,7 @@ import type { Change } from '../../../base/core/change.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
-import type { CursorStorage } from '../../log/cursor-store.ts'
+import type { PositionStorage } from '../../reader/position-store.ts'
 import { LAST_CALLS_MS, type TopicClient } from './topic-client.ts'
 
 export interface HeldPositionComponents {
@@ -24,7 +24,7 @@ export interface HeldPositionComponents {
 }
 
 /** It stands in for the node's store, so the subscription keeps the same cursors as a durable one on disk. */
-export class HeldPosition implements CursorStorage {
+export class HeldPosition implements PositionStorage {
   readonly #c: HeldPositionComponents
   readonly #entries = new Map<string, Uint8Array>()
   /** Ends the writes once the subscription has waited long enough for them to close. */
@@ -58,7 +58,7 @@ export class HeldPosition implements CursorStorage {
       for (let current = generation; !signal.aborted; ) current = (await this.#hold(current)).generation
     } catch (error) {
       if (signal.aborted) return
-      this.#writes.abort()
+      this.#writes.abort(error)
       failed(error as MeshError)
     }
   }
@@ -109,7 +109,7 @@ export class HeldPosition implements CursorStorage {
     try {
       await withDeadline(saved, clock, { timeout: LAST_CALLS_MS }, late)
     } finally {
-      this.#writes.abort()
+      this.#writes.abort(late())
       const timeout = deadline - clock.monotonic()
       // Without this call, the next subscription waits for the lease to lapse.
       if (this.#hasCalled && timeout > 0)

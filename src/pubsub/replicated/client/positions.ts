@@ -9,12 +9,16 @@ import { checkWait, checkWaitKeys } from '../../../messaging/options/options.ts'
 import type { WaitOptions } from '../../../messaging/types.ts'
 import { checkSubscribe } from '../../common/options.ts'
 import type { PositionName, Positions, SubscribeFrom } from '../../common/types.ts'
+import type { CursorDeletion } from '../../core/interest.ts'
 import { logStartOf } from '../../log/log-start.ts'
 import { locateFrom } from './log-start.ts'
 import type { TopicClient } from './topic-client.ts'
 
-/** `client` throws unless the node is running. */
-export function positionsOf(client: () => TopicClient): Positions {
+/** `client` throws unless the node is running. `deleteInLogs` deletes a position's cursors in the publishers' logs. */
+export function positionsOf(
+  client: () => TopicClient,
+  deleteInLogs: (deletion: CursorDeletion) => Promise<boolean>
+): Positions {
   return {
     async *list(options = {}) {
       const wait = waitOf(options)
@@ -28,16 +32,19 @@ export function positionsOf(client: () => TopicClient): Positions {
     async declare(position, options = {}) {
       const wait = waitOf(options, 'from')
       const name = consumerNameOf(position, options.from)
-      const start = await locateFrom(logStartOf(options.from), (call) => client().call(call, wait))
-      const reply = await client().call<DeclareReply>(
-        { op: 'declare', ...name, after: start?.after, since: start?.since },
-        wait
-      )
-      client().reportSkipped(name, reply.skipped)
-      return reply
+      const from = logStartOf({ from: options.from, durable: 'replicated' })
+      const start = await locateFrom(from, (call) => client().call(call, wait))
+      return client().call<DeclareReply>({ op: 'declare', ...name, after: start?.after, since: start?.since }, wait)
     },
-    delete: async (position, options = {}) =>
-      client().call({ op: 'delete', ...consumerNameOf(position) }, waitOf(options))
+    async delete(position, options = {}) {
+      const [name, wait] = [consumerNameOf(position), waitOf(options)]
+      const { agent, queue, pattern } = position
+      const deleting = client()
+      const isInLog = await deleteInLogs({ agent, queue, pattern, name: position.name })
+      // A mesh without a control plane has only the positions of `durable: true`.
+      if (isInLog && !deleting.leader.hasTarget) return true
+      return (await deleting.call<boolean>({ op: 'delete', ...name }, wait)) || isInLog
+    }
   }
 }
 

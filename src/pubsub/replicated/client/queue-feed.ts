@@ -93,9 +93,8 @@ export class QueueFeed {
     const known = { session: this.#session, serial: this.#serial, ...start }
     const call = { op: 'pull', ...caller, durable, acknowledges: subscription.acknowledges, ...known } as const
     const reply = await this.#call<PullReply>(call, POLL_MS)
-    const { session, serial, after, run, assignments, gap, start: created } = reply
+    const { session, serial, after, run, assignments, gap } = reply
     if (subscription.signal.aborted) return
-    if (created !== undefined) this.#c.client.countSkipped(caller, created, subscription.signal)
     this.#hasCalled = true
     this.#serial = serial
     this.#start = subscription.acknowledges ? { after, run } : undefined

@@ -6,8 +6,10 @@ import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import { OWN_ID } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { Call, PublishReply } from '../../../../protocols/replicated-topics/messages.ts'
-import type { Clock } from '../../../base/ports.ts'
-import type { LeaderClient } from '../../../consensus/paged/leader-client.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
+import type { Clock, Timer } from '../../../base/ports.ts'
+import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
 import { type Submitted, Submitter } from '../../../consensus/paged/submitter.ts'
 import type { Publication } from '../../common/publication.ts'
 
@@ -16,6 +18,8 @@ const CALL_BYTES = 262_144
 const MAX_PENDING_BYTES = 64 * 2 ** 20
 /** The estimated memory of a pending publication, beyond its bytes. */
 const PENDING_OVERHEAD = 256
+/** How often publications that wait for room in the log are offered again. */
+const FULL_RETRY_MS = 250
 
 export interface Stored {
   readonly sequence: number
@@ -24,24 +28,38 @@ export interface Stored {
   readonly queues: PublishReply['queues']
 }
 
+/** Why a publication waits: the position with this pattern fills the log. */
+interface Refusal {
+  readonly pattern: string
+  readonly error: MeshError
+}
+
 /** A publication on its way. Exactly one of its callbacks is called. */
 export interface Submission extends Submitted {
   readonly message: Pick<Message, 'id'>
   readonly publication: Publication
   readonly hasOwnId: boolean
+  /** Set once it has had to wait for room in the log. */
+  refusal?: Refusal
   /** Called in the order of submission. */
   stored(stored: Stored): void
 }
 
 /**
  * Invariant: one call is open at a time, and it is repeated unchanged. The log therefore has a node's publications in
- * order, and each once.
+ * order, and each once. While the topics of a position wait for room in the log, other topics pass them.
  */
 export class TopicSubmitter extends Submitter<Call, Submission> {
   /** Called with the first sequence number of each stored call. */
   readonly listeners = new Set<(first: number) => void>()
   readonly #newSession: () => number
   readonly #batch = new BatchWriter({ compact: true })
+  /** The submissions that wait for room in the log, in order, and their refusals by pattern. */
+  readonly #waiting = new Set<Submission>()
+  #refusals = new PatternTrie<Refusal>()
+  /** When a waiting publication of the pattern was last stored, in monotonic ms. */
+  readonly #movedAt = new BoundedMap<string, number>(MAX_ITEMS)
+  #retry: Timer | undefined
   /** The most submissions in the next call. */
   #maxItems = MAX_ITEMS
   #session: number | undefined
@@ -68,11 +86,39 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   protected nextCall(): Submission[] {
     const [batch, maxItems] = [this.#batch, this.#maxItems]
     this.#maxItems = MAX_ITEMS
-    return this.takeWhile(({ publication: { topic, head, rest, size }, hasOwnId }, { length }) => {
-      if (length >= maxItems || (length > 0 && batch.length + size > CALL_BYTES)) return false
-      batch.add(topic, rest, hasOwnId ? OWN_ID : undefined, head)
-      return true
+    const call: Submission[] = []
+    const taken = this.takeWhile((submission) => {
+      const { topic, head, rest, size } = submission.publication
+      if (this.#refusalOf(topic)) return true
+      if (call.length >= maxItems || (call.length > 0 && batch.length + size > CALL_BYTES)) return false
+      batch.add(topic, rest, submission.hasOwnId ? OWN_ID : undefined, head)
+      return call.push(submission) > 0
     })
+    for (const submission of taken.length > call.length ? taken : []) {
+      const refusal = this.#refusalOf(submission.publication.topic)
+      if (refusal !== undefined) this.#wait(submission, refusal)
+    }
+    return call
+  }
+
+  #refusalOf(topic: string): Refusal | undefined {
+    return this.#refusals.size > 0 ? this.#refusals.match(topic, [])[0] : undefined
+  }
+
+  /** The default timeout runs only while no publication of the pattern is stored, so a slow position only slows it. */
+  #wait(submission: Submission, refusal: Refusal): void {
+    const since = Math.max(submission.since, this.#movedAt.get(refusal.pattern) ?? 0)
+    this.#waiting.add(Object.assign(submission, { isQueued: true, refusal }))
+    this.#retry ??= this.clock.after(FULL_RETRY_MS, () => this.#resumeWaiting())
+    if (this.clock.monotonic() - since >= DEFAULT_TIMEOUT_MS) this.abandon(submission)
+  }
+
+  #resumeWaiting(): void {
+    this.#retry?.cancel()
+    this.#retry = undefined
+    this.resume(this.#waiting)
+    this.#waiting.clear()
+    this.#refusals = new PatternTrie()
   }
 
   protected send(taken: readonly Submission[]): Promise<void> {
@@ -84,12 +130,19 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
     )
   }
 
-  #settleAll(taken: readonly Submission[], { first, exceptions, queues, again = [] }: PublishReply): void {
+  #settleAll(taken: readonly Submission[], { first, exceptions, queues, again = [], later = [] }: PublishReply): void {
     // They were refused only together with another topic's publications, so they get a call of their own.
     const retried = again.map((index) => taken[index]!).filter(({ gone }) => !gone)
     this.requeue(retried)
     if (retried.length > 0) this.#maxItems = retried.length
     const outcomes = new Map(exceptions)
+    for (const [index, pattern] of later) {
+      const outcome = outcomes.get(index)
+      if (typeof outcome !== 'object' || taken[index]!.gone) continue
+      const refusal = this.#refusals.get(pattern) ?? { pattern, error: meshErrorOf(outcome.code, outcome.message) }
+      this.#refusals.set(pattern, refusal)
+      this.#wait(taken[index]!, refusal)
+    }
     let next = first
     this.answeredAt = this.clock.monotonic()
     for (const listener of this.listeners) listener(first)
@@ -97,9 +150,25 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
       const outcome = outcomes.get(index) ?? next++
       if (submission.isQueued) continue
       if (typeof outcome !== 'number') this.fail(submission, meshErrorOf(outcome.code, outcome.message))
-      else if (this.settle(submission))
+      else if (this.settle(submission)) {
+        if (submission.refusal) this.#movedAt.touch(submission.refusal.pattern, this.answeredAt)
         submission.stored({ sequence: outcome, isDuplicate: outcomes.has(index), queues })
+      }
     }
+  }
+
+  override abandon(submission: Submission, cause: MeshError | undefined = submission.refusal?.error): void {
+    super.abandon(submission, cause)
+  }
+
+  protected override settle(submission: Submission): boolean {
+    if (this.#waiting.delete(submission)) submission.isQueued = false
+    return super.settle(submission)
+  }
+
+  override stop(reason: MeshError): void {
+    this.#resumeWaiting()
+    super.stop(reason)
   }
 
   protected release({ publication }: Submission): void {

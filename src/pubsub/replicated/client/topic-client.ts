@@ -2,7 +2,7 @@
 
 import type { MeshError } from '../../../../protocols/errors.ts'
 import { LEASE_MS } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Call, ConsumerName } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Call } from '../../../../protocols/replicated-topics/messages.ts'
 import { backoff } from '../../../base/core/retry.ts'
 import { abortable, afterStall } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -115,19 +115,6 @@ export class TopicClient {
         await abortable(promise, signal).finally(() => timer.cancel())
       }
     }
-  }
-
-  /** Reports what a new position skips. */
-  countSkipped(consumer: ConsumerName, after: number, signal: AbortSignal): void {
-    if (after === 0) return
-    this.call<number>({ op: 'skipped', ...consumer, after }, { signal })
-      .then((messages) => this.reportSkipped(consumer, messages))
-      .catch(() => {})
-  }
-
-  reportSkipped({ agent, name, pattern, queue }: ConsumerName, messages: number): void {
-    if (messages > 0)
-      this.#components.emit({ kind: 'publications-skipped', owner: queue ?? agent, name, pattern, messages })
   }
 
   #reportOutage(): void {

@@ -64,6 +64,8 @@ function advance(consumer: Consumer, progress: Extract<Section, { kind: 'progres
 export class TopicTable {
   readonly log = new TopicLog()
   readonly consumers = new Map<string, Consumer>()
+  /** The consumers of each queue name. */
+  readonly queues = new Map<string, Set<Consumer>>()
   /** Its entries are the dead letters. It is no position, so it is not in `consumers` or in `entryBytes`. */
   letters: Consumer | undefined
   entryBytes = 0
@@ -109,6 +111,8 @@ export class TopicTable {
     const consumer: Consumer = { ...fields, ...sets, entries: new Map(), entryBytes: 0, missed: 0 }
     if (consumer.key === LETTERS) this.letters = consumer
     else this.consumers.set(consumer.key, consumer)
+    const { queue } = consumer
+    if (queue !== '') this.queues.set(queue, (this.queues.get(queue) ?? new Set<Consumer>()).add(consumer))
     this.revision++
     return consumer
   }
@@ -124,6 +128,8 @@ export class TopicTable {
     consumer.changedAt = this.log.time
     if (section.kind === 'attach' || !section.forget || members.size > 0) return
     this.consumers.delete(consumer.key)
+    const namesakes = this.queues.get(consumer.queue)
+    if (namesakes?.delete(consumer) && namesakes.size === 0) this.queues.delete(consumer.queue)
     this.entryBytes -= consumer.entryBytes
     this.revision++
   }

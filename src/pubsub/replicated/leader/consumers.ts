@@ -24,14 +24,15 @@ import { BoundedSet } from '../../../base/core/collections/bounded-map.ts'
 import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
 import { fitsShare } from '../../../base/core/flow/fair-share.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
+import { covers } from '../../../base/core/topic-pattern.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-types.ts'
 import { memberKey } from '../../queue/core/queue-group.ts'
-import { type Consumer, consumerKey, entrySize } from '../core/topic-table.ts'
+import { type Consumer, consumerKey, entrySize, finishedOf } from '../core/topic-table.ts'
 import { cursorKey, encodeCursor } from '../cursors.ts'
 import { HeldCalls } from './held-calls.ts'
 import { MemberLeases, peerOf } from './member-leases.ts'
-import { OWNERS, type Ownership, ownerEntries, ownershipOf, payerOf } from './position-owners.ts'
+import { groupOf, OWNERS, type Ownership, ownerEntries, ownershipOf, payerOf } from './position-owners.ts'
 import { PositionReports } from './position-reports.ts'
 import { agentOf, lastUseOf, SINCE_KEY, USED_KEY } from './positions.ts'
 import { absenceSection } from './queue-holds.ts'
@@ -53,13 +54,10 @@ type Start = Pick<CallOf<'declare'>, 'after' | 'since'>
 const MAX_RELEASED = 16_384
 /** How often the use of a subscription's position is committed. */
 const USED_MS = 60_000
-/** In a log of more publications, the consumers created within this time share the pass that counts what they skip. */
-const LONG_LOG = 10_000
-const COUNT_DELAY_MS = 250
 
 /**
- * A subscription's position has one holder, and further subscriptions with its name wait. A queue group's position is
- * shared through a `SharedQueue`.
+ * A subscription's position has one holder, and further subscriptions with its name wait. The positions of a queue
+ * group are shared through one `SharedQueue`.
  *
  * Invariant: the members of a consumer change one at a time, so each check sees the result of the previous change.
  */
@@ -69,6 +67,8 @@ export class Consumers {
   readonly #leases: MemberLeases
   /** The interest is a consumer's key. */
   readonly #held: HeldCalls<string>
+  /** The dispatchers, and the same by the key of each of their positions. */
+  readonly #dispatchers = new Set<SharedQueue>()
   readonly #queues = new Map<string, SharedQueue>()
   readonly #changing = new Map<string, { readonly lock: Limiter; users: number }>()
   readonly #released = new BoundedSet<string>(MAX_RELEASED)
@@ -179,13 +179,12 @@ export class Consumers {
     }
     if (consumer !== undefined && consumer.members.size >= MAX_MEMBERS)
       throw new MeshError('ERR_OVERLOADED', `Queue group "${queue}" already has ${MAX_MEMBERS} members.`)
-    const { admission, owners } = this.#term
-    const isOwn = (other: Consumer): boolean =>
-      admission.allows('subscribe', peerOf(member), other.pattern) && owners.mayUse(peerOf(member), other)
-    const isNamesake = (other: Consumer): boolean =>
-      other.durable && other.queue === queue && other.name === name && isOwn(other)
-    const namesake = queue !== '' && durable && !consumer?.durable && this.#consumers.values().find(isNamesake)
-    if (namesake) throw otherPattern(namesake.pattern)
+    // A new pattern joins the caller's group, and takes over the backlog that a wider pattern has for it.
+    const isNew = consumer === undefined || ownershipOf(consumer).state === 'declared'
+    const kin = isNew ? this.#namesakes(queue).filter((other) => this.#term.owners.mayUse(peerOf(member), other)) : []
+    if (ownership !== undefined && ownership.state !== 'declared')
+      ownership = kin.map(ownershipOf).find(({ state }) => state === 'owned') ?? ownership
+    for (const other of kin) if (covers(other.pattern, pattern)) after = Math.min(after ?? Infinity, finishedOf(other))
     // The other members of a group that had none may still be starting.
     const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
     const changes = ownerEntries(ownership)
@@ -198,6 +197,24 @@ export class Consumers {
     )
   }
 
+  #namesakes(queue: string): Consumer[] {
+    return [...(this.#term.state.table.queues.get(queue) ?? [])]
+  }
+
+  /** The positions of the consumer's queue group, including itself. */
+  #groupOf(consumer: Consumer): Consumer[] {
+    const group = groupOf(consumer)
+    return this.#namesakes(consumer.queue).filter((other) => groupOf(other) === group)
+  }
+
+  /** Whether the members of a wider pattern still need the position's backlog, or its record of what is finished. */
+  #isNeededByWider(consumer: Consumer): boolean {
+    const isHeir = (other: Consumer): boolean =>
+      other !== consumer && other.members.size > 0 && covers(other.pattern, consumer.pattern)
+    const isBehind = ({ start, read }: Consumer): boolean => read < consumer.read || start > finishedOf(consumer)
+    return this.#groupOf(consumer).some((other) => isHeir(other) && isBehind(other))
+  }
+
   #absence(key: string, member: string): Section[] {
     return this.#consumers.get(key)?.queue ? [absenceSection(key, member, this.#term.logTime())] : []
   }
@@ -208,8 +225,8 @@ export class Consumers {
     queue?.leave(member, hasCrashed)
     await this.#term.commit(...this.#absence(key, member), { kind: 'detach', consumer: key, member, forget })
     this.#leases.end(member)
-    if (!this.#consumers.has(key)) this.#closeQueue(key)
-    this.#held.wake((waiting) => waiting === key)
+    if (!this.#consumers.has(key)) this.#removePosition(key)
+    this.#held.wakeOne(key)
   }
 
   async hold(peer: string, call: CallOf<'hold'>, isWanted: () => boolean): Promise<HoldReply> {
@@ -290,10 +307,8 @@ export class Consumers {
     const { key, member } = caller
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     const { gap, ...start } = await this.#startOf(key, call)
-    let isNew = false
     if (!this.#isAttached(caller) || this.#changing.has(key)) {
       await this.#change(key, async () => {
-        isNew = !this.#consumers.has(key) && call.session === 0
         if (!this.#isAttached(caller)) await this.#join(peer, caller, call, call.durable, start)
         this.#leases.renew(member, isWanted)
       })
@@ -303,8 +318,7 @@ export class Consumers {
     if (!consumer?.members.has(member) || this.#released.has(member))
       throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     this.#leases.renew(member, isWanted)
-    const reply = await this.#queueOf(consumer).pull(peer, call)
-    if (isNew) return { ...reply, gap: gap ?? reply.gap, start: consumer.start }
+    const reply = await this.#queueOf(consumer).pull(key, peer, call)
     return gap === undefined ? reply : { ...reply, gap }
   }
 
@@ -331,13 +345,22 @@ export class Consumers {
     const queue = this.#queueOf(consumer)
     // A report that was made for an earlier dispatcher does not list what the member holds from it.
     if (report.session === queue.session) this.#inherited.delete(member)
-    await queue.report(peer, call.member, report)
+    await queue.report(key, peer, call.member, report)
   }
 
   #queueOf(consumer: Consumer): SharedQueue {
-    const isSettled = (): boolean => !consumer.members.values().some((one) => this.#inherited.has(one))
-    const queue = this.#queues.get(consumer.key) ?? new SharedQueue(this.#term, consumer, isSettled)
-    this.#queues.set(consumer.key, queue)
+    const known = this.#queues.get(consumer.key)
+    if (known !== undefined) return known
+    const group = this.#groupOf(consumer)
+    const isSettled = ({ members }: Consumer): boolean =>
+      this.#inherited.size === 0 || !members.values().some((one) => this.#inherited.has(one))
+    const running = group.find(({ key }) => this.#queues.has(key))
+    const queue = running ? this.#queues.get(running.key)! : new SharedQueue(this.#term, consumer.queue, isSettled)
+    for (const position of group.filter(({ key }) => !this.#queues.has(key))) {
+      queue.positions.add(position)
+      this.#queues.set(position.key, queue)
+    }
+    this.#dispatchers.add(queue)
     return queue
   }
 
@@ -352,7 +375,7 @@ export class Consumers {
       // A member that attached before the rules is not recorded yet.
       const joined = this.#isAttached(caller) ? owners.joined(peer, call.agent, consumer, false) : undefined
       if (joined !== undefined) await commit({ kind: 'save', consumer: key, member, changes: ownerEntries(joined) })
-      const forget = call.forget && owners.mayDelete(peer, consumer)
+      const forget = call.forget && owners.mayDelete(peer, consumer) && !this.#isNeededByWider(consumer)
       if (forget) await this.#detachLapsed(key)
       if (this.#isAttached(caller) || forget) await this.#detach(caller, false, forget)
     })
@@ -384,20 +407,9 @@ export class Consumers {
       }
       await Promise.all([...commits, commit({ kind: 'detach', consumer: key, member, forget: false })])
     })
-    return { created: start !== undefined, skipped: await this.#countSkipped(key, start ?? 0) }
-  }
-
-  skipped(peer: string, call: CallOf<'skipped'>): Promise<number> {
-    return this.#countSkipped(this.#identify(peer, { ...call, member: 0 }).key, call.after)
-  }
-
-  async #countSkipped(key: string, after: number): Promise<number> {
-    const { first, head } = this.#term.state.table.log
-    if (after < first) return 0
-    if (head - first > LONG_LOG) await this.#held.hold(COUNT_DELAY_MS, key)
-    this.#term.checkLeading()
-    const consumer = this.#consumers.get(key)
-    return consumer === undefined ? 0 : this.reports.skipped(consumer, after)
+    const declared = this.#consumers.get(key)
+    if (declared && this.#groupOf(declared).some((one) => this.#queues.has(one.key))) this.#queueOf(declared)
+    return { created: start !== undefined }
   }
 
   /** Resolves with whether the consumer existed. */
@@ -427,8 +439,8 @@ export class Consumers {
 
   /** A subscription's holder stays attached after its lease, so that it can continue if no other has come. */
   tick(): void {
-    for (const [key, queue] of this.#queues) {
-      if (queue.isAbandoned) this.#closeQueue(key)
+    for (const queue of this.#dispatchers) {
+      if (queue.isAbandoned) this.#close(queue)
       else queue.tick()
     }
     this.#held.wake((key) => this.#isFree(key))
@@ -444,7 +456,7 @@ export class Consumers {
   #expire(consumer: Consumer): void {
     const { logTime, limits, emit } = this.#term
     const { key, queue, durable, changedAt } = consumer
-    if (durable || logTime() - changedAt < limits.queue.retention) return
+    if (durable || logTime() - changedAt < limits.queue.retention || this.#isNeededByWider(consumer)) return
     const messages = this.reports.unfinished(consumer).lag
     this.#change(key, async () => {
       await this.#detach({ key, member: '' }, false, true)
@@ -452,13 +464,27 @@ export class Consumers {
     }).catch(() => {})
   }
 
-  #closeQueue(key: string): void {
-    this.#queues.get(key)?.stop()
+  #removePosition(key: string): void {
+    const queue = this.#queues.get(key)
     this.#queues.delete(key)
+    queue?.positions.delete(key)
+    if (queue?.positions.windows.size === 0) this.#close(queue)
+  }
+
+  #close(queue: SharedQueue): void {
+    queue.stop()
+    this.#dispatchers.delete(queue)
+    for (const key of queue.positions.windows.keys()) this.#queues.delete(key)
   }
 
   stored(): void {
-    for (const queue of this.#queues.values()) queue.fill()
+    for (const queue of this.#dispatchers) queue.fill()
+  }
+
+  /** The positions that hold the log: the durable ones, and those of a group with members unless it is at most once. */
+  holders(): Iterable<Consumer> {
+    const isHeld = ({ key, members }: Consumer): boolean => members.size > 0 && !this.#queues.get(key)?.isAtMostOnce
+    return this.#consumers.values().filter((consumer) => consumer.durable || isHeld(consumer))
   }
 
   /** The publications that each queue group has not finished. */
@@ -469,12 +495,12 @@ export class Consumers {
 
   /** Covers the queue groups that have had a member recently. */
   statuses(): [queue: string, status: QueueGroupStatus][] {
-    return Array.from(this.#queues.values(), (shared) => [shared.queue, shared.status()])
+    return Array.from(this.#dispatchers, (shared) => [shared.queue, shared.status()])
   }
 
   stop(): void {
     this.#held.stop()
-    for (const key of [...this.#queues.keys()]) this.#closeQueue(key)
+    for (const queue of this.#dispatchers) this.#close(queue)
   }
 }
 

@@ -23,7 +23,7 @@ const MAX_EXCESS = 64 * 2 ** 20
 type Plan = Map<StoredBatch, TopicSpan[]>
 
 /**
- * Read publications go first, then unread ones. Within each kind, the largest topics lose their oldest.
+ * Only publications that no position needs are evicted. The largest topics lose their oldest.
  *
  * Invariant: a page that loses a publication is released. Its other publications move into the evicting command, so a
  * quiet topic never keeps a busy one's bytes on disk.
@@ -33,14 +33,22 @@ export class Evictor {
   readonly #proposer: Pick<Proposer<unknown>, 'disks'>
   #isRunning = false
   #hasWeighed = false
+  /** The size that the last pass had to leave. It exceeds the limit while positions need the whole log. */
+  #left = 0
 
   constructor(term: Term, proposer: Pick<Proposer<unknown>, 'disks'>) {
     this.#term = term
     this.#proposer = proposer
   }
 
+  /** The size beyond which a pass is due. */
+  get #dueAt(): number {
+    const { bytes } = this.#term.limits.retention
+    return Math.max(bytes, this.#left + SLACK * bytes)
+  }
+
   get isBehind(): boolean {
-    return this.#isRunning && this.#term.state.table.log.bytes > this.#term.limits.retention.bytes + MAX_EXCESS
+    return this.#isRunning && this.#term.state.table.log.bytes > this.#dueAt + MAX_EXCESS
   }
 
   /** Starts a pass if one is due. A failed commit ends the leadership. */
@@ -69,18 +77,18 @@ export class Evictor {
     this.#hasWeighed = true
   }
 
-  /** The voters' disks never cost an unread publication. `Intake` refuses new ones instead. */
   #plan(): Plan | undefined {
-    const { state, limits } = this.#term
+    const { state, limits, fullLog } = this.#term
     const { table, usage } = state
-    const isOver = table.log.bytes > limits.retention.bytes
+    const isOver = table.log.bytes > this.#dueAt
     const budget = isOver ? limits.retention.bytes : this.#proposer.disks.kept(state)
     if (budget === undefined) return undefined
     const sizeOf = isOver ? ({ size }: StoredBatch): number => size : diskSizeOf
-    const { read, unread, classify } = usage.census(table, sizeOf)
-    let excess = Math.ceil((isOver ? table.log.bytes : sumOf(read)) - (1 - SLACK) * budget)
-    const ofRead = Math.min(excess, Math.max(0, sumOf(read) - Math.floor(MIN_READ * budget)))
-    const cuts = { read: fairCuts([...read], ofRead), unread: fairCuts([...unread], excess - ofRead) }
+    const { read, classify } = isOver ? fullLog.count() : usage.census(table.log, table.consumers.values(), sizeOf)
+    const wanted = Math.ceil((isOver ? table.log.bytes : sumOf(read)) - (1 - SLACK) * budget)
+    let excess = Math.min(wanted, Math.max(0, sumOf(read) - Math.floor(MIN_READ * budget)))
+    if (isOver) this.#left = table.log.bytes - excess
+    const cuts = fairCuts([...read], excess)
     const plan: Plan = new Map()
     for (const batch of table.log.batchesAfter(0)) {
       // The newest batch stays, so that any accepted publication can be read.
@@ -88,9 +96,9 @@ export class Evictor {
       const sizes = usage.divide(batch, sizeOf(batch))
       const kept = batch.spans.filter((span, index) => {
         const [kind, name] = classify(batch, span)
-        const cut = cuts[kind].get(name) ?? 0
+        const cut = kind === 'read' ? (cuts.get(name) ?? 0) : 0
         if (cut <= 0) return true
-        cuts[kind].set(name, cut - sizes[index]!)
+        cuts.set(name, cut - sizes[index]!)
         excess -= sizes[index]!
         return false
       })

@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/ports.ts'
 
 export class HeldCalls<Interest> {
   readonly #clock: Clock
-  readonly #held = new Map<() => void, Interest>()
+  readonly #held = new Map<Interest, Set<() => void>>()
   #stopped = false
 
   constructor(clock: Clock) {
@@ -15,18 +15,24 @@ export class HeldCalls<Interest> {
   hold(ms: number, interest: Interest): Promise<void> {
     if (this.#stopped) return Promise.resolve()
     const { promise, resolve } = Promise.withResolvers<void>()
+    const ends = this.#held.get(interest) ?? new Set<() => void>()
     const end = (): void => {
       timer.cancel()
-      this.#held.delete(end)
+      if (ends.delete(end) && ends.size === 0) this.#held.delete(interest)
       resolve()
     }
     const timer = this.#clock.after(ms, end)
-    this.#held.set(end, interest)
+    this.#held.set(interest, ends.add(end))
     return promise
   }
 
   wake(selects: (interest: Interest) => boolean = () => true): void {
-    for (const [end, interest] of this.#held) if (selects(interest)) end()
+    for (const interest of this.#held.keys()) if (selects(interest)) this.wakeOne(interest)
+  }
+
+  /** It does not visit the calls of other interests. */
+  wakeOne(interest: Interest): void {
+    for (const end of this.#held.get(interest) ?? []) end()
   }
 
   stop(): void {

@@ -40,6 +40,10 @@ interface Offered {
 /** `queue` is set for a replayed dead letter. */
 type Origin = Pick<BatchSection, 'publisher' | 'session' | 'serial'> & { readonly queue?: string }
 
+interface Refusal extends Required<Pick<PublishReply, 'again' | 'later'>> {
+  errorOf(index: number): MeshError
+}
+
 const LOST = 'An equal publication was being stored, and that has failed. Publish it again.'
 
 /** Ids are forgotten once there are this many, so that a pass over all of them is rare. */
@@ -66,18 +70,13 @@ export class Intake {
     const { log } = this.#term.state.table
     const producer = producerKey(origin.publisher, origin.session)
     const isRepeated = origin.serial === (this.#serials.get(producer) ?? log.producers.get(producer)?.serial)
-    let refusal = isRepeated ? undefined : this.#term.refusal(body.length)
-    const again = refusal === undefined ? [] : this.#fittingReserve(offered)
-    if (again.length === offered.length) refusal = undefined
-    if (refusal !== undefined) await this.#refuse(offered, refusal)
+    const refused = isRepeated ? undefined : this.#refusal(offered, body.length)
+    if (refused !== undefined) await this.#refuse(offered, refused.errorOf)
     // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
-    if (refusal !== undefined || offered.every((one) => one.refusal !== undefined))
-      return {
-        first: log.head + 1,
-        exceptions: this.#exceptions(offered, log.head + 1),
-        queues: [],
-        again: refusal ? again : []
-      }
+    if (refused !== undefined || offered.every((one) => one.refusal !== undefined)) {
+      const { again = [], later = [] } = refused ?? {}
+      return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), queues: [], again, later }
+    }
     const section = this.#sectionOf(origin, offered, body)
     this.#serials.set(producer, origin.serial)
     try {
@@ -90,6 +89,24 @@ export class Intake {
     if (serial !== origin.serial || first === undefined)
       throw new MeshError('ERR_ABORTED', 'A later call of this publisher has overtaken this one.')
     return { first, exceptions: this.#exceptions(offered, first), queues: this.#queuesOf(offered, first) }
+  }
+
+  /** A call is refused as a whole, so that a repeat of it cannot be stored with other publications than the first attempt. */
+  #refusal(offered: readonly Offered[], bytes: number): Refusal | undefined {
+    const ofTopic = this.#term.fullLog.refusals()
+    const waits = ofTopic ? offered.map(({ topic, refusal }) => (refusal ? undefined : ofTopic(topic))) : []
+    const full = waits.find(Boolean)
+    if (full !== undefined) {
+      const later = waits.flatMap((wait, at) => (wait ? [[at, wait.pattern] as const] : []))
+      return {
+        errorOf: (at) => (waits[at] ?? full).error,
+        again: [...offered.keys()].filter((at) => !waits[at]),
+        later
+      }
+    }
+    const error = this.#term.refusal(bytes)
+    const again = error ? this.#fittingReserve(offered) : []
+    return error && again.length < offered.length ? { errorOf: () => error, again, later: [] } : undefined
   }
 
   /** The indexes of the publications that may use the reserve of full disks. Their topics have not filled them. */
@@ -128,12 +145,12 @@ export class Intake {
   }
 
   /** Refuses all but the repeats of stored publications. Only the current leader knows that a call is not stored. */
-  async #refuse(offered: readonly Offered[], refusal: MeshError): Promise<void> {
+  async #refuse(offered: readonly Offered[], errorOf: Refusal['errorOf']): Promise<void> {
     const { state, logTime, confirm } = this.#term
     await confirm()
-    for (const one of offered) {
+    for (const [at, one] of offered.entries()) {
       if (one.fingerprint !== undefined) one.original = state.table.log.originalOf(one.fingerprint, logTime())
-      if (one.original === undefined) one.refusal ??= toRemoteShape(refusal)
+      if (one.original === undefined) one.refusal ??= toRemoteShape(errorOf(at))
     }
   }
 

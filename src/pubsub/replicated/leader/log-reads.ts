@@ -14,6 +14,7 @@ import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, type StoredBatch, selectorOf } from '../core/topic-log.ts'
 import { consumerKey } from '../core/topic-table.ts'
 import { HeldCalls } from './held-calls.ts'
+import type { LogClock } from './log-clock.ts'
 import { PatternWatch } from './pattern-watch.ts'
 import { replayNameOf } from './positions.ts'
 import type { Term } from './types.ts'
@@ -26,10 +27,12 @@ const MAX_WATCHED_TOKENS = 400_000
 /** It keeps nothing between calls, so a new leader serves a reader from its cursor alone. */
 export class LogReads {
   readonly #term: Term
+  readonly #logClock: LogClock
   readonly #held: HeldCalls<Selector>
   #watchedTokens = 0
 
-  constructor(term: Term) {
+  constructor(term: Term, logClock: LogClock) {
+    this.#logClock = logClock
     this.#term = term
     this.#held = new HeldCalls(term.clock)
   }
@@ -37,12 +40,14 @@ export class LogReads {
   async locate({ time, sequence, owed }: Extract<Call, { op: 'locate' }>): Promise<LocateReply> {
     const { state, logTime, confirm } = this.#term
     const { log } = state.table
+    // It is read with the end of the log, and lets the clock notice a step.
+    const now = logTime()
     let after = log.head
     if (sequence !== undefined) after = Math.min(Math.max(log.first, sequence) - 1, after)
-    else if (time !== undefined) after = owed ? log.owedAfter(time) : log.before(time)
+    else if (time !== undefined) after = owed ? log.owedAfter(this.#logClock.discount(time)) : log.before(time)
     const since = log.evictions
     await confirm()
-    return { after, run: log.run, since, time: logTime() }
+    return { after, run: log.run, since, time: now }
   }
 
   async fetch(peer: string, call: Extract<Call, { op: 'fetch' }>): Promise<FetchReply> {
@@ -84,6 +89,14 @@ export class LogReads {
     return fitsShare(MAX_WATCHED_TOKENS, this.#watchedTokens, watch.tokens, watch.tokens)
       ? this.#hold(watch)
       : this.#poll(peer, body)
+  }
+
+  /** Waits until the log no longer ends at the cursor. */
+  async watchEnd(after: number, run: number | undefined): Promise<WatchReply> {
+    const { log } = this.#term.state.table
+    if (log.head === after && log.run === run) await this.#held.hold(POLL_MS, () => true)
+    this.#term.checkLeading()
+    return { due: [], after: log.head, run: log.run }
   }
 
   #parse(peer: string, body: Uint8Array): PatternWatch {

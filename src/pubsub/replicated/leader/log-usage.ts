@@ -5,13 +5,24 @@ import { readSplitBatch } from '../../../../protocols/publish-subscribe/batch.ts
 import type { TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { MAX_COMPARED, sumOf } from '../../core/fair-cuts.ts'
-import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey } from '../core/topic-log.ts'
+import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey, type TopicLog } from '../core/topic-log.ts'
 import type { Consumer, TopicTable } from '../core/topic-table.ts'
 import { positionOf, replayNameOf } from './positions.ts'
+
+/** The position that is furthest behind among those with one pattern, and the bytes that it needs. */
+interface Holder {
+  readonly consumer: Consumer
+  readonly after: number
+  bytes: number
+}
 
 /** The bytes under each name. A publication is `read` if no position needs it. */
 export interface Census extends Readonly<Record<'read' | 'unread', Map<string, number>>> {
   classify(batch: StoredBatch, span: TopicSpan): [kind: 'read' | 'unread', name: string]
+  /** Among the positions that match the topic, the one that needs the most. */
+  holderOf(topic: string): Holder | undefined
+  /** The number of spans that were visited. */
+  readonly spans: number
 }
 
 /** A census names this many keys. It counts further ones under their family, so that it stays fast. */
@@ -55,8 +66,8 @@ export class LogUsage {
     const [tail, last] = [this.#tail(table), this.#counted]
     const isPaid = (this.#debt -= SPANS_PER_CALL) <= SPANS_PER_MS * (time - last.time)
     if (isPaid || revision !== last.revision || Math.abs(addedBytes - last.addedBytes) > table.log.diskBytes / 64) {
-      this.#debt = 0
-      const { unread } = this.census(table, diskSizeOf, this.#read)
+      const { unread, spans } = this.census(table.log, table.consumers.values(), diskSizeOf, this.#read)
+      this.#debt = spans
       this.#unread = unread
       this.#families = undefined
       this.#counted = { bytes: sumOf(unread), addedBytes, time, revision }
@@ -76,31 +87,39 @@ export class LogUsage {
   }
 
   /** Visits every batch above `after`. */
-  census({ log, consumers }: TopicTable, sizeOf: (batch: StoredBatch) => number, after = 0): Census {
+  census(log: TopicLog, consumers: Iterable<Consumer>, sizeOf: (batch: StoredBatch) => number, after = 0): Census {
     // The lowest position of each pattern, by queue group. That of all its consumers is under ''.
-    const patterns = new PatternTrie<Map<string, number>>()
-    for (const consumer of consumers.values()) {
-      const lowest = patterns.get(consumer.pattern) ?? new Map<string, number>()
+    const patterns = new PatternTrie<Map<string, Holder>>()
+    for (const consumer of consumers) {
+      const lowest = patterns.get(consumer.pattern) ?? new Map<string, Holder>()
+      const position = positionOf(consumer)
       patterns.set(consumer.pattern, lowest)
       for (const queue of ['', replayNameOf(consumer)])
-        lowest.set(queue, Math.min(positionOf(consumer), lowest.get(queue) ?? Infinity))
+        if (position < (lowest.get(queue)?.after ?? Infinity))
+          lowest.set(queue, { consumer, after: position, bytes: 0 })
     }
-    const positions = new Map<string, number>()
-    const classify: Census['classify'] = ({ first }, { key, last }) => {
-      let position = positions.get(key)
-      if (position === undefined) {
+    const named = new Map<string, Holder[]>()
+    const holdersOf = (key: string): Holder[] => {
+      let holders = named.get(key)
+      if (holders === undefined) {
         const [topic, queue] = splitKey(key)
-        position = Math.min(...patterns.match(topic, []).map((lowest) => lowest.get(queue) ?? Infinity))
-        if (positions.size < MAX_NAMED) positions.set(key, position)
+        holders = patterns.match(topic, []).flatMap((lowest) => lowest.get(queue) ?? [])
+        if (named.size < MAX_NAMED) named.set(key, holders)
       }
-      return [first + last > position ? 'unread' : 'read', positions.has(key) ? key : familyOf(key)]
+      return holders
     }
-    const census: Census = { read: new Map(), unread: new Map(), classify }
+    const classify = ({ first }: StoredBatch, { key, last }: TopicSpan, size = 0): ReturnType<Census['classify']> => {
+      const behind = holdersOf(key).filter((holder) => holder.after < first + last)
+      for (const holder of behind) holder.bytes += size
+      return [behind.length > 0 ? 'unread' : 'read', named.has(key) ? key : familyOf(key)]
+    }
+    const holderOf = (topic: string): Holder | undefined => holdersOf(topic).toSorted((a, b) => b.bytes - a.bytes)[0]
+    const census = { read: new Map<string, number>(), unread: new Map<string, number>(), classify, holderOf, spans: 0 }
     for (const batch of log.batchesAfter(after)) {
       const sizes = this.divide(batch, sizeOf(batch))
-      this.#debt += sizes.length
+      census.spans += sizes.length
       for (const [index, span] of batch.spans.entries()) {
-        const [kind, name] = classify(batch, span)
+        const [kind, name] = classify(batch, span, sizes[index])
         census[kind].set(name, (census[kind].get(name) ?? 0) + sizes[index]!)
       }
     }

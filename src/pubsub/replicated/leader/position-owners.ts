@@ -92,6 +92,16 @@ export class PositionOwners {
   }
 }
 
+/**
+ * The positions of a queue name form one group if this is equal, so that no owner takes the publications of another.
+ * A position that awaits its owner belongs to no group yet.
+ */
+export function groupOf(consumer: Consumer): string {
+  const { state, names } = ownershipOf(consumer)
+  if (state === 'owned') return JSON.stringify(names)
+  return state === 'declared' && consumer.members.size === 0 ? consumer.key : ''
+}
+
 export function ownerEntries(ownership: Ownership | undefined): EntryChange[] {
   return ownership === undefined ? [] : [{ key: OWNERS, value: Buffer.from(JSON.stringify(ownership)) }]
 }

@@ -49,11 +49,6 @@ export class PositionReports {
     return { lag: Math.max(0, this.#unread.count(consumer, read).messages - early.size) + open.size, since }
   }
 
-  /** The retained publications that a consumer skips by starting at `after`. */
-  skipped(consumer: Consumer, after: number): number {
-    return this.#unread.count(consumer, 0).messages - this.#unread.count(consumer, after).messages
-  }
-
   #recordOf(consumer: Consumer, now: number): PositionRecord {
     const { queue, name, pattern, durable } = consumer
     const { lag, since } = this.unfinished(consumer)

@@ -16,6 +16,7 @@ import { Proposer, type ProposerComponents } from '../../../consensus/paged/prop
 import { randomId } from '../../common/random-id.ts'
 import { Consumers } from './consumers.ts'
 import { Evictor } from './evictor.ts'
+import { FullLog } from './full-log.ts'
 import { GroupLetters } from './group-letters.ts'
 import { Intake } from './intake.ts'
 import { LogClock } from './log-clock.ts'
@@ -108,12 +109,18 @@ class Leadership implements Leader<Call> {
   ) {
     const { retention, messageBytes } = components.limits
     const queueBytes = Math.max(MIN_QUEUE_BYTES, 4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
-    const logClock = new LogClock(components.clock)
+    const logClock = new LogClock(components.clock, state.table.log.time)
     proposer.logTime = () => logClock.now(state.table.log.time)
     const term: Term = (this.#term = {
       ...components,
       state,
       owners: new PositionOwners(components.admission),
+      fullLog: new FullLog({
+        clock: components.clock,
+        state,
+        limit: retention.bytes,
+        holders: () => this.consumers.holders()
+      }),
       reading: new Limiter(MAX_READING),
       budgets: {
         backlogs: new MemoryBudget(queueBytes),
@@ -140,11 +147,12 @@ class Leadership implements Leader<Call> {
     this.#proposer = proposer
     this.#intake = new Intake(term)
     this.letters = new GroupLetters(term, this.#intake)
-    this.#reads = new LogReads(term)
+    this.#reads = new LogReads(term, logClock)
     this.#evictor = new Evictor(term, proposer)
     this.consumers = new Consumers(term)
     state.table.onStored = (batches) => {
       this.#reads.stored(batches)
+      term.fullLog.stored(batches)
       // The page is added after the table has changed.
       queueMicrotask(() => {
         this.consumers.stored()
@@ -181,7 +189,7 @@ class Leadership implements Leader<Call> {
       case 'fetch':
         return this.#reads.fetch(peer, call)
       case 'watch':
-        return this.#reads.watch(peer, body)
+        return call.after === undefined ? this.#reads.watch(peer, body) : this.#reads.watchEnd(call.after, call.run)
       case 'hold':
         return this.consumers.hold(peer, call, isWanted)
       case 'save':
@@ -200,8 +208,6 @@ class Leadership implements Leader<Call> {
         return this.consumers.declare(peer, call)
       case 'delete':
         return this.consumers.delete(peer, call)
-      case 'skipped':
-        return this.consumers.skipped(peer, call)
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }

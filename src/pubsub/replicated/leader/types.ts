@@ -10,6 +10,7 @@ import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
 import type { QueueGroupLimits } from '../../core/queue-types.ts'
 import type { Consumer } from '../core/topic-table.ts'
+import type { FullLog } from './full-log.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { PositionOwners } from './position-owners.ts'
 import type { TopicState } from './topic-state.ts'
@@ -45,6 +46,7 @@ export interface Term
   extends LeaderComponents,
     Pick<PagedTerm<TopicState, unknown>, 'state' | 'checkLeading' | 'confirm'> {
   readonly owners: PositionOwners
+  readonly fullLog: FullLog
   /** Limits the reads of the log, because one publication can wake thousands of readers. */
   readonly reading: Limiter
   /** For the publications that queue groups have read and not finished, for the replies that carry them, and for held ones. */

@@ -26,8 +26,8 @@ export interface OrderedFeedComponents {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly subscription: OpenSubscription
-  /** Whether to start at the oldest retained publication or at the next one. */
-  readonly from: 'start' | 'now'
+  /** Whether a group without a cursor is read from its oldest publication. */
+  readonly fromStart: boolean | Promise<boolean>
   /** Undefined unless the subscription is durable. */
   readonly cursors: OrderedCursors | undefined
   /** Time between cursor writes, in ms. */
@@ -69,11 +69,11 @@ export class OrderedFeed implements Settling {
    * If `awaited` is false, publications ordered during startup are read too. Rejects with `ERR_STORAGE`.
    */
   async read(group: string, awaited = true): Promise<void> {
-    const { clock, ordering, subscription, cursors, from } = this.#c
+    const { clock, ordering, subscription, cursors, fromStart } = this.#c
     const client = ordering.groups.find(group)
     if (client === undefined || this.#readers.has(group)) return
     this.#readers.set(group, undefined)
-    const known = await cursors?.load(group)
+    const [known, isFromStart] = await Promise.all([cursors?.load(group), fromStart])
     if (this.#closed) return
     this.#marks.set(group, known?.mark)
     this.#finished.set(group, new FinishedEntries(known?.finished))
@@ -88,7 +88,7 @@ export class OrderedFeed implements Settling {
       clock,
       client,
       awaited,
-      from: known === undefined ? (from === 'start' ? 1 : undefined) : known.position + 1,
+      from: known === undefined ? (isFromStart ? 1 : undefined) : known.position + 1,
       open: () => !subscription.full,
       begins: (next) => {
         this.#progress.set(group, new CompletionCursor(next))
@@ -114,14 +114,19 @@ export class OrderedFeed implements Settling {
     await this.#cursorWriter?.flush()
   }
 
+  /** See `SequenceReader.startAtFirst`. */
+  startAtFirst(group: string): void {
+    this.#readers.get(group)?.startAtFirst()
+  }
+
   #deliver(group: string, { number, index, publication }: Sequenced): void {
     const { subscription, ordering } = this.#c
-    const { topic, bytes, publisher, assignees } = publication
+    const { topic, bytes, publisher } = publication
     if (!matches(subscription.pattern, topic) || !ordering.admission.mayDeliverCommitted(publisher, topic, bytes))
       return
     const offset = offsetOf(group, index)
     this.#progress.get(group)!.delivered(index)
-    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), offset, this, assignees)
+    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), offset, this)
     if (!wanted) this.settled(offset)
   }
 

@@ -8,8 +8,7 @@ import { groupEntry } from '../../../consensus/total-order/sequences.ts'
 import type { PublishResult } from '../../../messaging/types.ts'
 import type { PublicationOrdering } from '../../common/ordered-types.ts'
 import type { PublishOptions, SubscribeOptions } from '../../common/types.ts'
-import type { CursorStorage } from '../../log/cursor-store.ts'
-import type { QueueDispatcher } from '../../queue/queue-dispatcher.ts'
+import type { PositionStorage } from '../../reader/position-store.ts'
 import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { WayContext } from '../../way.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
@@ -20,7 +19,8 @@ const MAX_ANNOUNCE_DELAY_MS = 500
 
 interface OrderedPublicationsComponents extends WayContext {
   readonly ordering: PublicationOrdering
-  readonly queues: QueueDispatcher
+  /** The other nodes with at-least-once subscriptions to the topic. */
+  subscribedPeers(topic: string): readonly { peer: string }[]
 }
 
 /** Publications are appended to a consensus group's log, from which all subscribers read them. */
@@ -64,7 +64,7 @@ export class OrderedPublications {
     subscription: OpenSubscription,
     options: SubscribeOptions,
     announce: () => Promise<void>,
-    storage: CursorStorage | undefined
+    storage: PositionStorage | undefined
   ): Promise<void> {
     const reading = this.#subscriptions.join(subscription, options, storage)
     if (reading === undefined) return announce()
@@ -81,7 +81,6 @@ export class OrderedPublications {
   }
 
   stop(): void {
-    this.publisher.stop()
     this.#subscriptions.stop()
   }
 
@@ -89,7 +88,7 @@ export class OrderedPublications {
   #reportMissed(topic: string, group: string): void {
     const { view, membership, coalescer, emit } = this.#components
     const entry = groupEntry(group)
-    for (const { peer } of [...view.table.match(topic), ...view.reliableOf(topic)]) {
+    for (const { peer } of [...view.table.match(topic), ...this.#components.subscribedPeers(topic)]) {
       // Membership discards the entries of a peer that it declares dead.
       if (view.isAbsent(peer) || membership.member(peer)?.entries.has(entry) !== false) continue
       coalescer.note(`unread ${group} ${peer}`, 0, (frames) =>

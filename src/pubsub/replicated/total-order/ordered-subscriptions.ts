@@ -10,7 +10,8 @@ import { gapEvent } from '../../common/gaps.ts'
 import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'
 import type { PubSubStats } from '../../common/stats.ts'
 import type { SubscribeOptions } from '../../common/types.ts'
-import type { CursorStorage } from '../../log/cursor-store.ts'
+import { logStartOf } from '../../log/log-start.ts'
+import { type PositionStorage, PositionStore } from '../../reader/position-store.ts'
 import type { LocalSubscriptions } from '../../subscription/local-subscriptions.ts'
 import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { LocalSubscription } from '../../subscription/subscription.ts'
@@ -44,6 +45,8 @@ export class OrderedSubscriptions {
   readonly #feeds = new Map<OpenSubscription, OrderedFeed>()
   /** Every subscription, with the groups whose start position was late. */
   readonly #all = new Map<OpenSubscription, Map<string, () => Promise<void>>>()
+  /** The subscriptions whose `ready` can no longer report a late group. */
+  readonly #ready = new WeakSet<OpenSubscription>()
   #stopped = false
 
   constructor(parts: OrderedSubscriptionsComponents) {
@@ -57,17 +60,24 @@ export class OrderedSubscriptions {
    */
   join(
     subscription: OpenSubscription,
-    { name, from }: SubscribeOptions,
-    storage: CursorStorage | undefined
+    { name, from, durable }: SubscribeOptions,
+    storage: PositionStorage | undefined
   ): Promise<unknown> | undefined {
     const { clock, ordering, linger, emit } = this.#c
     const lateGroups = new Map<string, () => Promise<void>>()
-    const late = (group: string, started: () => Promise<void>): void => void lateGroups.set(group, started)
+    const late = (group: string, started: () => Promise<void>): void => {
+      if (this.#ready.has(subscription)) this.#feeds.get(subscription)?.startAtFirst(group)
+      else lateGroups.set(group, started)
+    }
     this.#all.set(subscription, lateGroups)
     if (subscription.paced) {
       const cursors = storage && new OrderedCursors(storage, subscription.owner, name!)
       const parts = { clock, ordering, subscription, cursors, linger, late, emit }
-      this.#feeds.set(subscription, new OrderedFeed({ ...parts, from: from === 'start' ? from : 'now' }))
+      const isFromStart = logStartOf({ from, durable }).kind === 'start'
+      // The record is read before this subscription can write its own, so it is that of an earlier holder.
+      const record = storage && !isFromStart ? new PositionStore(storage, subscription.owner, name!).load() : undefined
+      const isResumed = record?.then(Boolean, () => true)
+      this.#feeds.set(subscription, new OrderedFeed({ ...parts, fromStart: isResumed ?? isFromStart }))
     }
     // The shared reader is always needed, because it sends the acknowledgements for all subscriptions.
     const reading = [...ordering.groups.names].flatMap((group) => [
@@ -82,8 +92,10 @@ export class OrderedSubscriptions {
   /** Follows `join`, and waits for the late groups. The subscription stays open after `ERR_NO_QUORUM`. */
   async started(subscription: OpenSubscription): Promise<void> {
     const { pattern, signal } = subscription
-    const late = [...(this.#all.get(subscription) ?? [])].filter(([group]) => this.#c.ordering.groups.mayOrder(group))
-    const waits = late.map(([group, started]) => {
+    this.#ready.add(subscription)
+    const waits = Array.from(this.#all.get(subscription) ?? [], ([group, started]) => {
+      // No node publishes in total order now, but one may begin before the group answers.
+      if (!this.#c.ordering.groups.mayOrder(group)) return this.#feeds.get(subscription)?.startAtFirst(group)
       const message =
         `The subscription to "${pattern}" would miss publications in total order, because no replica of the group "${group}" has answered. ` +
         'Start or connect one of its voters.'

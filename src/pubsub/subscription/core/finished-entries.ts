@@ -33,6 +33,11 @@ export class FinishedEntries {
     return this.#inheritedTo
   }
 
+  /** The entries up to `inheritedTo` that the previous holder has left unfinished. */
+  get open(): number[] {
+    return [...this.#inheritedOpen]
+  }
+
   /** Whether a previous holder has finished the entry. */
   has(sequence: number): boolean {
     return sequence <= this.#inheritedTo && !this.#inheritedOpen.has(sequence)

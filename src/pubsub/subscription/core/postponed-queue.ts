@@ -1,6 +1,5 @@
-import type { FetchCapacity } from '../../core/fetch-capacity.ts'
+import type { QueueLimits } from '../../../base/core/flow/watermarks.ts'
 import type { Lease, LeaseQueue } from './lease-queue.ts'
-import { ShedCounts } from './shedding.ts'
 
 /**
  * Side queue for publishers whose messages cannot be decrypted yet. It preserves their order without blocking other
@@ -8,14 +7,12 @@ import { ShedCounts } from './shedding.ts'
  */
 export class PostponedQueue<T> {
   readonly #queue: LeaseQueue<T>
-  readonly #capacity: FetchCapacity
+  readonly #capacity: QueueLimits['maxQueue']
   readonly #leases = new Map<string, Lease<T>[]>()
-  /** Counts the messages that did not fit. */
-  readonly shed = new ShedCounts()
   #messages = 0
   #bytes = 0
 
-  constructor(queue: LeaseQueue<T>, capacity: FetchCapacity) {
+  constructor(queue: LeaseQueue<T>, capacity: QueueLimits['maxQueue']) {
     this.#queue = queue
     this.#capacity = capacity
   }
@@ -34,9 +31,9 @@ export class PostponedQueue<T> {
     return this.#leases.size === 0
   }
 
-  /** Applies the main queue's limits. Needed for sources without flow control. */
-  fits({ bytes }: Lease<T>): boolean {
-    return this.#messages < this.#capacity.messages && this.#bytes + bytes <= this.#capacity.bytes
+  /** Whether the postponed messages have reached the main queue's limits. */
+  get isFull(): boolean {
+    return this.#messages >= this.#capacity.messages || this.#bytes >= this.#capacity.bytes
   }
 
   add(publisher: string, lease: Lease<T>): void {
@@ -54,6 +51,5 @@ export class PostponedQueue<T> {
       this.#bytes -= lease.bytes
     }
     this.#leases.delete(publisher)
-    this.shed.delete(publisher)
   }
 }

@@ -12,12 +12,4 @@ describe("a log's timeline", () => {
     }
     assert.equal(timeline.before(now + 1), undefined)
   })
-
-  it('gives a reused sequence number its new time', () => {
-    const timeline = new LogTimeline()
-    for (const sequence of [1, 2, 3]) timeline.add(sequence, sequence)
-    timeline.truncate(1)
-    timeline.add(2, 10)
-    assert.equal(timeline.before(3), 1)
-  })
 })

@@ -1,18 +1,10 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import type { Entries, LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
 import { covers, matches } from '../../../../src/base/core/topic-pattern.ts'
-import { LogCursor } from '../../../../src/pubsub/log/core/log-cursor.ts'
-import { LogReader } from '../../../../src/pubsub/log/core/log-reader.ts'
 import { LogTail } from '../../../../src/pubsub/log/core/log-tail.ts'
 import { Retention } from '../../../../src/pubsub/log/core/retention.ts'
 
-const entry = (sequence: number, size = 10): LogEntry => ({
-  sequence,
-  time: sequence * 1_000,
-  topic: 'a',
-  bytes: new Uint8Array(size)
-})
 const numbers = (entries: readonly LogEntry[]) => entries.map(({ sequence }) => sequence)
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
@@ -45,21 +37,23 @@ describe('patterns', () => {
 
 describe('a log tail', () => {
   it('holds all entries above its base, within its limits', () => {
-    const recent = new LogTail({ messages: 10, bytes: 55 })
+    const recent = new LogTail({ messages: 10, bytes: 55 }, () => true)
     for (let i = 1; i <= 100; i++) recent.push(i, i, 'a', new Uint8Array(10))
     assert.equal(recent.base, 95)
-    assert.deepEqual(numbers(recent.between(95, 99, 1_000)), range(96, 100))
-    assert.deepEqual(numbers(recent.between(97, 100, 11)), [98, 99])
+    assert.deepEqual(numbers(recent.above(95, 1_000)), range(96, 101))
+    assert.deepEqual(numbers(recent.above(97, 11)), [98, 99])
     recent.push(101, 0, 'a', new Uint8Array(500))
-    assert.deepEqual([recent.base, numbers(recent.between(100, 101, 1))], [100, [101]])
+    assert.deepEqual([recent.base, numbers(recent.above(100, 1))], [100, [101]])
   })
 
-  it('truncates entries whose write failed', () => {
-    const recent = new LogTail({ messages: 10, bytes: 1_000 })
-    for (let i = 1; i <= 5; i++) recent.push(i, i, 'a', new Uint8Array(10))
-    recent.truncate(3)
-    recent.push(4, 4, 'a', new Uint8Array(10))
-    assert.deepEqual(numbers(recent.between(0, 9, 1_000)), [1, 2, 3, 4])
+  it('exceeds its limits until its evictor lets the oldest entries go', () => {
+    let released = 0
+    const recent = new LogTail({ messages: 10, bytes: 1_000 }, ({ last }) => last <= released)
+    for (let i = 1; i <= 30; i++) recent.push(i, i, 'a', new Uint8Array(10))
+    assert.deepEqual(numbers(recent.above(0, 1_000)), range(1, 31))
+    released = 12
+    recent.trim()
+    assert.equal(recent.base, 12)
   })
 })
 
@@ -67,18 +61,18 @@ describe('retention', () => {
   it('expires the last record too', () => {
     const retention = new Retention({ messages: 1e9, bytes: 1e9, age: 1_000 })
     for (let i = 1; i <= 3; i++) retention.add(i, i, 'a', 100)
-    const expired = (now: number) => retention.expire(now, 4).map(({ last }) => last)
-    assert.deepEqual(expired(1_003), [])
-    assert.deepEqual(expired(1_004), [3])
+    assert.equal(retention.expired(1_003, 4), undefined)
+    assert.equal(retention.expired(1_004, 4)?.last, 3)
+    retention.dropThrough(3)
     retention.add(4, 2_000, 'a', 100)
-    assert.deepEqual([expired(2_000), retention.before(0)], [[], 3])
+    assert.deepEqual([retention.expired(2_000, 4), retention.before(0)], [undefined, 3])
   })
 
   const kept = (bounds: Partial<{ messages: number; bytes: number; age: number }>, count: number) => {
     const retention = new Retention({ messages: 1e9, bytes: 1e9, age: 1e9, ...bounds })
     for (let i = 1; i <= count; i++) retention.add(i, i * 1_000, 'a', 100)
-    retention.expire(count * 1_000, count)
-    retention.dropThrough(retention.excess(1, count)?.step.last ?? 0)
+    const next = () => retention.expired(count * 1_000, count) ?? retention.excess(1, count)
+    for (let step = next(); step !== undefined; step = next()) retention.dropThrough(step.last)
     return { retention, oldest: retention.before(0) + 1 }
   }
 
@@ -97,97 +91,5 @@ describe('retention', () => {
       assert.ok(before * 1_000 < Math.max(time, 4_371_000), `${time}: ${before}`)
     }
     assert.ok(retention.before(4_900_000) > 4_850)
-  })
-})
-
-describe('a cursor', () => {
-  it('never passes an unsettled entry', () => {
-    fc.assert(
-      fc.property(fc.shuffledSubarray(range(1, 30), { minLength: 0 }), (settled) => {
-        const cursor = new LogCursor(0)
-        for (const sequence of range(1, 30)) cursor.delivered(sequence)
-        cursor.passed(40)
-        const done = new Set<number>()
-        for (const sequence of settled) {
-          cursor.settled(sequence)
-          done.add(sequence)
-          const open = range(1, 30).find((one) => !done.has(one))
-          assert.equal(cursor.position, open === undefined ? 40 : open - 1)
-        }
-      })
-    )
-  })
-
-  it('passes a million entries that settle behind an unsettled one [slow]', () => {
-    const cursor = new LogCursor(0)
-    cursor.delivered(1)
-    for (let entry = 2; entry <= 1_000_000; entry++) {
-      cursor.delivered(entry)
-      cursor.settled(entry)
-    }
-    assert.equal(cursor.position, 0)
-    cursor.settled(1)
-    assert.equal(cursor.position, 1_000_000)
-  })
-})
-
-describe('a reader of a log', () => {
-  const capacity = { messages: 4, bytes: 1_000 }
-  const answer = (after: number, to: number, entries: LogEntry[], turn = 1, epoch = 7): Entries => ({
-    reader: 1,
-    turn,
-    epoch,
-    first: 1,
-    last: to,
-    after,
-    to,
-    entries
-  })
-  const reader = (beginning: 'start' | 'sequence' = 'start', value = 0) =>
-    new LogReader(1, 'p', 'a', { beginning, value }, undefined)
-
-  it('grants credit for its capacity, and more as entries settle', () => {
-    const one = reader()
-    assert.deepEqual([one.open(capacity).messages, one.open(capacity).turn], [4, 2])
-    assert.equal(one.take(answer(0, 2, [entry(1)], 1)), undefined)
-    assert.ok(
-      one.take(
-        answer(
-          0,
-          4,
-          range(1, 5).map((i) => entry(i)),
-          2
-        )
-      )
-    )
-    assert.equal(one.due(capacity), false)
-    one.settle(7, 1, { messages: 1, bytes: 10 })
-    assert.equal(one.due(capacity), true)
-    const { messages, beginning, value } = one.renew(capacity)
-    assert.deepEqual({ messages, beginning, value }, { messages: 5, beginning: 'more', value: 4 })
-    assert.deepEqual(one.position, { epoch: 7, sequence: 1 })
-    assert.equal(one.open(capacity).messages, 1)
-  })
-
-  it('reports gaps and a replaced log', () => {
-    const one = reader()
-    one.open(capacity)
-    one.take(answer(0, 2, [entry(1), entry(2)]))
-    assert.equal(one.take(answer(5, 6, [entry(6)]))!.missing, 3)
-    for (const sequence of [1, 2]) one.settle(7, sequence, { messages: 1, bytes: 10 })
-    // The gap notice is unsettled, so it would be repeated.
-    assert.equal(one.position!.sequence, 4)
-    one.settle(7, 5, { messages: 0, bytes: 0 })
-    assert.equal(one.position!.sequence, 5)
-    const { restarted, missing } = one.take(answer(9, 10, [entry(10)], 1, 8))!
-    assert.deepEqual({ restarted, missing }, { restarted: true, missing: 9 })
-    const lost = one.take(answer(4, 5, [entry(5)], 1, 8))!
-    assert.deepEqual([lost.restarted, lost.missing], [true, 0])
-  })
-
-  it('reports a gap if its start number has been trimmed', () => {
-    const one = reader('sequence', 3)
-    one.open(capacity)
-    assert.equal(one.take(answer(9, 10, [entry(10)]))!.missing, 7)
   })
 })

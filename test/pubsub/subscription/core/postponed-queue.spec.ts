@@ -27,15 +27,15 @@ describe('a postponed item', () => {
     const postponed = new PostponedQueue(queue, limits.maxQueue)
     postponed.begin('host')
     let taken = 0
-    for (let i = 0; i < 10; i++) {
-      queue.push(i, 10)
-      const lease = queue.lease()!
-      if (!postponed.fits(lease)) continue
-      postponed.add('host', lease)
-      taken++
+    for (; taken < 10 && !postponed.isFull; taken++) {
+      queue.push(taken, 10)
+      postponed.add('host', queue.lease()!)
     }
     assert.equal(taken, 4)
     postponed.end('host')
-    assert.equal(postponed.fits({ item: 0, bytes: 401, serial: 0, attempts: 0 }), false)
+    assert.equal(postponed.isFull, false)
+    postponed.begin('host')
+    postponed.add('host', { ...queue.lease()!, bytes: 400 })
+    assert.equal(postponed.isFull, true)
   })
 })
