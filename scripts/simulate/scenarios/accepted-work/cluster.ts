@@ -1,4 +1,4 @@
-/** Starts, stops and suspends the processes of a run. Nodes get their addresses, and otherwise default options. */
+/** Starts, stops, crashes and suspends the processes of a run. Nodes get default options, except what the plan says. */
 
 import { assemble } from '../../../../src/node/assemble.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'
@@ -54,7 +54,8 @@ export class Cluster {
       name,
       listen: [LISTEN],
       bootstrap: bootstrap.map((other) => `/memory/host-${other}`),
-      ...(expect !== undefined && { controlPlane: { expect } })
+      ...(expect !== undefined && { controlPlane: { expect } }),
+      ...(this.#plan.retention !== undefined && { limits: { retention: this.#plan.retention } })
     }
     const platform = hasDisk ? slot : { ...slot, disk: undefined, marks: undefined }
     const node = await assemble(resolveSimulatedConfig(options, hasDisk), platform)
@@ -63,7 +64,7 @@ export class Cluster {
     return process
   }
 
-  /** Stops a process gracefully. Rejects if `stop()` fails with anything but counts of abandoned work. */
+  /** Stops a process gracefully. Rejects if `stop()` fails with anything but abandoned work or a full disk. */
   async stop(process: Process): Promise<void> {
     this.note(`stop ${process.name}`)
     process.stoppingAt = this.now
@@ -71,13 +72,49 @@ export class Cluster {
       await process.node.stop()
     } catch (error) {
       const { code, details } = error as { code?: string; details: Record<string, number> }
-      if (code !== 'ERR_ABANDONED') throw error
-      process.abandoned = details
+      const isFull = code === 'ERR_STORAGE' && process.wasFullBetween(process.stoppingAt, this.now)
+      if (code !== 'ERR_ABANDONED' && !isFull) throw error
+      process.abandoned = isFull ? { storage: 1 } : details
     }
     process.stoppedAt = this.now
     this.note(`${process.name} has stopped, and abandoned ${JSON.stringify(process.abandoned)}`)
     await this.world.sleep(EXIT_MS)
     this.world.crash(labelOf(process))
+  }
+
+  /** Ends the run. What the processes have not finished is discarded. */
+  async end(): Promise<void> {
+    const { active } = this
+    for (const process of active) process.stoppingAt = this.now
+    await Promise.all(active.map(({ node }) => node.stop({ drain: false })))
+  }
+
+  /** If the crash is `silent`, as a power loss is, the peers get no connection reset. */
+  crash(process: Process, silent: boolean): void {
+    this.note(`${process.name} crashes${silent ? ' silently' : ''}`)
+    process.hasCrashed = true
+    process.stoppingAt = process.stoppedAt = this.now
+    this.world.crash(labelOf(process), { silent })
+  }
+
+  /** Makes every write of the process fail. Returns the call that frees space. */
+  fillDisk(process: Process): () => void {
+    const { conditions } = this.world.disks.get(labelOf(process))!
+    const period = { from: this.now, to: Number.POSITIVE_INFINITY }
+    this.note(`the disk of ${process.name} is full`)
+    process.fullDisks.push(period)
+    conditions.capacity = 0
+    return () => {
+      this.note(`the disk of ${process.name} has space`)
+      period.to = this.now
+      conditions.capacity = Number.POSITIVE_INFINITY
+    }
+  }
+
+  stepClock(process: Process, ms: number): void {
+    this.note(`the clock of ${process.name} steps by ${ms} ms`)
+    process.hasStepped = true
+    this.world.shiftClock(labelOf(process), ms)
   }
 
   /** Suspends a process. If it is also `offline`, its peers' connections to it time out. Returns the call that wakes it. */

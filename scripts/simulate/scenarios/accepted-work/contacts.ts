@@ -1,10 +1,8 @@
 /** Works out from `node.peers()` which processes are in contact, and so what each could have known. */
 
 import type { Plan } from './plan.ts'
-import type { Process } from './process.ts'
+import { ABSENCE_MS, type Process } from './process.ts'
 
-/** A little below `limits.resumeTimeout`, because contacts are sampled. */
-const ABSENCE_MS = 55_000
 /** The time for news to reach every process that is in contact. */
 export const SPREAD_MS = 3_000
 

@@ -1,4 +1,4 @@
-/** Carries out the episodes of a plan. Every stop is graceful. */
+/** Carries out the episodes of a plan. */
 
 import type { SeededRandom } from '../../seeded-random.ts'
 import type { Cluster } from './cluster.ts'
@@ -7,6 +7,8 @@ import type { Process } from './process.ts'
 import type { Workload } from './workload.ts'
 
 const SCRIPT_SHARE = 0.12
+/** More than the default retention of a log, which is 7 days. */
+const MAX_STEP_MS = 30 * 24 * 3_600_000
 
 export class Operator {
   faults = 0
@@ -29,8 +31,54 @@ export class Operator {
       if (episode.kind === 'sleep') await this.#sleep(episode)
       else if (episode.kind === 'turns') await this.#turns(episode)
       else if (episode.kind === 'deploy') await this.#deploy()
+      else if (episode.kind === 'crash') await this.#crashSome()
+      else if (episode.kind === 'full-disk') await this.#fillDisk()
+      else if (episode.kind === 'clock-step') await this.#stepClock()
       else await this.#coldStart()
     }
+  }
+
+  async #crashSome(): Promise<void> {
+    const all = this.#chance.shuffled(this.#cluster.active)
+    const restarts = all.slice(0, this.#chance.pick([1, 1, 2, all.length])).map(async (process) => {
+      await this.#crash(process)
+      await this.#pause(100, 20_000)
+      await this.#start(process.host)
+    })
+    await Promise.all(restarts)
+  }
+
+  async #crash(process: Process): Promise<void> {
+    this.faults++
+    await this.#workload.burst(process)
+    this.#cluster.crash(process, this.#chance.happens(0.4))
+  }
+
+  /** The process outlasts the full disk, stops or crashes. The next one finds space. */
+  async #fillDisk(): Promise<void> {
+    const process = this.#chance.pick(this.#cluster.active.filter(({ hasDisk }) => hasDisk))
+    const end = this.#chance.pick(['none', 'none', 'stop', 'crash'] as const)
+    this.faults++
+    const free = this.#cluster.fillDisk(process)
+    await this.#workload.burst(process)
+    await this.#pause(500, 15_000)
+    if (end !== 'none') await (end === 'stop' ? this.#stop(process) : this.#crash(process))
+    free()
+    // A running node retries its writes once a second.
+    await (end === 'none' ? this.#pause(1_500, 3_000) : this.#start(process.host))
+  }
+
+  /** A host's clock is wrong for a while, possibly during a deployment, and is then corrected. */
+  async #stepClock(): Promise<void> {
+    const chance = this.#chance
+    const process = chance.pick(this.#cluster.active)
+    const ms = Math.round(chance.magnitude(1_000, MAX_STEP_MS)) * chance.pick([-1, 1])
+    this.faults++
+    this.#cluster.stepClock(process, ms)
+    await this.#workload.burst(process)
+    await this.#pause(1_000, 8_000)
+    if (chance.happens(0.5)) await this.#deploy()
+    this.#cluster.stepClock(process, -ms)
   }
 
   async #startAll(): Promise<void> {

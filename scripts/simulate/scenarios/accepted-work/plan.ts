@@ -19,6 +19,7 @@ export type Episode =
   | { readonly kind: 'deploy' | 'cold-start' }
   | { readonly kind: 'sleep'; readonly hosts: readonly number[]; readonly ms: number; readonly deploys: boolean }
   | { readonly kind: 'turns'; readonly first: number; readonly second: readonly number[] }
+  | { readonly kind: 'crash' | 'full-disk' | 'clock-step' }
 
 export interface Plan {
   readonly topology: 'seed' | 'chain' | 'mutual'
@@ -28,6 +29,8 @@ export interface Plan {
   /** The probability that any other process leaves out an optional pattern. */
   readonly skipShare: number
   readonly episodes: readonly Episode[]
+  /** A small `limits.retention`, which lets a few publications fill a log. */
+  readonly retention?: { readonly messages?: number; readonly bytes?: number }
 }
 
 export function drawPlan(chance: SeededRandom, needsVoters: boolean): Plan {
@@ -58,6 +61,20 @@ export function drawPlan(chance: SeededRandom, needsVoters: boolean): Plan {
     return { kind, hosts: sleepers, ms: drawSleep(chance), deploys: chance.happens(0.6) }
   })
   return { topology, hosts, relay, skipShare: chance.pick([0, 0, 0.3]), episodes }
+}
+
+/** Adds what only topics cope with, if the run `isHarsh`: crashes, full disks and clock steps. */
+export function adaptToTopics(chance: SeededRandom, plan: Plan, isHarsh: boolean): Plan {
+  const kinds = ['crash', 'crash', 'clock-step'] as const
+  const hasDisks = plan.hosts.some(({ hasDisk }) => hasDisk)
+  const harsh = Array.from({ length: 1 + chance.below(2) }, (): Episode => {
+    return { kind: hasDisks && chance.happens(0.3) ? 'full-disk' : chance.pick(kinds) }
+  })
+  return {
+    ...plan,
+    episodes: isHarsh ? chance.shuffled([plan.episodes[0]!, ...harsh]) : plan.episodes,
+    ...(chance.happens(0.4) && { retention: chance.pick([{ messages: 64 }, { bytes: 65_536 }]) })
+  }
 }
 
 /** The ranges lie on either side of the timeouts of 5 s, 60 s and 10 minutes. Long sleeps are costly, and so rare. */

@@ -4,6 +4,8 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { Clock } from '../../../../src/base/ports.ts'
 import type { Node } from '../../../../src/index.ts'
 
+/** A little below `limits.resumeTimeout`, because contacts are sampled. */
+export const ABSENCE_MS = 55_000
 const RETRY_MS = 1_000
 
 export class Process {
@@ -21,6 +23,12 @@ export class Process {
   /** The counts with which `stop()` rejected. */
   abandoned: Readonly<Record<string, number>> = {}
   readonly sleeps: { readonly from: number; to: number }[] = []
+  /** The periods in which its disk was full. */
+  readonly fullDisks: { readonly from: number; to: number }[] = []
+  /** A crash also sets `stoppingAt` and `stoppedAt`. */
+  hasCrashed = false
+  /** Whether its wall clock was stepped. */
+  hasStepped = false
   readonly #clock: Clock
 
   constructor(name: string, host: number, hasDisk: boolean, node: Node, clock: Clock) {
@@ -52,6 +60,15 @@ export class Process {
 
   sleptBetween(from: number, to: number): boolean {
     return this.sleeps.some((sleep) => sleep.from <= to && sleep.to >= from)
+  }
+
+  /** Whether a part of the period lies in a sleep that its peers may have given up on. */
+  wasAbsentBetween(from: number, to: number): boolean {
+    return this.sleeps.some((sleep) => sleep.to >= from && Math.min(sleep.to, to) - sleep.from > ABSENCE_MS)
+  }
+
+  wasFullBetween(from: number, to: number): boolean {
+    return this.fullDisks.some((period) => period.from <= to && period.to >= from)
   }
 
   /** Whether the process was running and awake for the whole period. */

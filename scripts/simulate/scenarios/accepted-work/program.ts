@@ -46,8 +46,8 @@ export class Program {
   /** Set once the disturbances are over and the mesh has had time to recover. */
   isCalm = false
   calls = 0
-  /** Descriptions of the calls that have not settled. */
-  readonly pending = new Set<string>()
+  /** Descriptions of the calls that have not settled, each with its process. */
+  readonly pending = new Map<string, Process>()
   readonly #sim: SimulationRun
   readonly #cluster: Cluster
   #lastId = 0
@@ -85,9 +85,17 @@ export class Program {
 
   /** Returns `applies`, and counts the runs that needed the excuse. */
   excuse(reason: PhysicalLimit | 'abandoned', applies: boolean): boolean {
-    const label = `excused (${reason})`
-    if (applies && !this.#sim.tallied.includes(label)) this.#sim.tallied.push(label)
+    if (applies) this.tally(`excused (${reason})`)
     return applies
+  }
+
+  /** Counts this run under the label in the summary. */
+  tally(label: string): void {
+    if (!this.#sim.tallied.includes(label)) this.#sim.tallied.push(label)
+  }
+
+  background(work: Promise<unknown> | undefined): void {
+    work?.catch((error: unknown) => this.must(false, 'the program does not throw', { error }))
   }
 
   /** Makes a call that must settle. `mayFail` marks a call that is bad, or is aborted, on purpose. */
@@ -101,7 +109,7 @@ export class Program {
     const what = `${kind} ${id} of ${process.name}`
     const mustSucceed = this.isCalm && !mayFail
     this.calls++
-    this.pending.add(what)
+    this.pending.set(what, process)
     this.note(what)
     try {
       const value = await run()

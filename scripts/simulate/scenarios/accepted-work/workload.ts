@@ -60,7 +60,7 @@ export class Workload {
     const ended = step.catch((error: MeshError) => {
       if (!process.isStopping || error.code !== 'ERR_STOPPED') throw error
     })
-    this.#background(ended.then(() => this.#starting.delete(step)))
+    this.#program.background(ended.then(() => this.#starting.delete(step)))
   }
 
   woken(process: Process): Promise<void> {
@@ -84,7 +84,7 @@ export class Workload {
   async runDuring(episodes: Promise<void>): Promise<void> {
     const [{ chance }, cluster] = [this.#sim, this.#cluster]
     let isOver = false
-    this.#background(episodes.then(() => (isOver = true)))
+    this.#program.background(episodes.then(() => (isOver = true)))
     while (!isOver) {
       await this.#tick()
       const { active, now } = cluster
@@ -96,7 +96,7 @@ export class Workload {
     await this.#settle(() => this.#unsettled())
     await this.#probe()
     await this.#settle(() => this.#patterns.flatMap((pattern) => [...(pattern.missing?.() ?? [])]))
-    await Promise.all(cluster.active.map(({ node }) => node.stop({ drain: false })))
+    await cluster.end()
   }
 
   async #probe(): Promise<void> {
@@ -106,7 +106,7 @@ export class Workload {
     for (const pattern of this.#patterns) {
       for (const process of active) this.#act(pattern, process)
       const prober = this.#sim.chance.pick(active)
-      this.#background(pattern.probe?.(prober, this.#clients.get(prober)!))
+      this.#program.background(pattern.probe?.(prober, this.#clients.get(prober)!))
     }
     await this.#settle(() => this.#unsettled())
   }
@@ -122,8 +122,8 @@ export class Workload {
   }
 
   *#unsettled(): Iterable<Violation> {
-    const { pending } = this.#program
-    if (pending.size > 0) yield new Violation('every call settles', { pending: [...pending] })
+    const pending = [...this.#program.pending].flatMap(([what, { hasCrashed }]) => (hasCrashed ? [] : what))
+    if (pending.length > 0) yield new Violation('every call settles', { pending })
   }
 
   /** Lets time pass until nothing is missing. */
@@ -151,10 +151,6 @@ export class Workload {
   #act(pattern: Pattern, process: Process): void {
     const client = this.#clients.get(process)
     if (client === undefined || !process.isActive) return
-    if (this.#used.get(process)!.has(pattern)) this.#background(pattern.act(process, client))
-  }
-
-  #background(work: Promise<unknown> | undefined): void {
-    work?.catch((error: unknown) => this.#program.must(false, 'the program does not throw', { error }))
+    if (this.#used.get(process)!.has(pattern)) this.#program.background(pattern.act(process, client))
   }
 }
