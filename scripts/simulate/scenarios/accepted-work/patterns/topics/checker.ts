@@ -1,5 +1,6 @@
 /** Checks each delivery, gap and rejection when the program sees it. */
 
+import { REPLICATED_LOG } from '../../../../../../protocols/replicated-topics/constants.ts'
 import type { MeshError } from '../../../../../../src/index.ts'
 import { SPREAD_MS } from '../../contacts.ts'
 import { ABSENCE_MS, type Process } from '../../process.ts'
@@ -121,6 +122,8 @@ export class Checker {
         // Only the cursors of lasting readers outlive their publisher's process, or a minute of silence.
         const hasLostCursor = !plan.isLasting && (hasEnded || wasAbsent)
         const isSmall = this.#program.plan.retention !== undefined
+        // The voters know only replicated positions.
+        if (details.publisher === REPLICATED_LOG) return isSmall && plan.options.durable !== 'replicated'
         return isSmall && (hasLostCursor || this.#records.publications.values().some(wasUnknown))
       }
       case 'closed':
