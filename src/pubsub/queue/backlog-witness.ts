@@ -1,4 +1,4 @@
-/** Lets a queue group learn of a backlog that was lost with its publisher. */
+/** Lets a queue group learn of a backlog that was lost with its publisher, or with a member that it was handed to. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { BACKLOGS_KEY } from '../../../protocols/publish-subscribe/constants.ts'
@@ -9,6 +9,13 @@ import type { Membership } from '../../membership/types.ts'
 import { type AnnouncedVacancy, fittingVacancies, readVacancies } from '../core/queue-vacancies.ts'
 import type { WayContext } from '../way.ts'
 import type { MembersOf } from './queue-losses.ts'
+
+export interface Backlog {
+  /** The topic of one of its publications. */
+  readonly topic: string
+  /** A member keeps the `handover` of a stopped publisher in memory. */
+  readonly kind: 'stored' | 'memory' | 'handover'
+}
 
 type Lost = (notice: Missed) => void
 
@@ -26,8 +33,8 @@ export function announce(membership: Membership, key: string, vacancies: Announc
 }
 
 /**
- * A publisher announces its lasting backlogs in the format of vacancies, with 1 for a log on disk. If it dies, the node
- * with the lowest peer ID among the group's members reports the loss, unless the publisher restarts with that log.
+ * A node announces its lasting backlogs in the format of vacancies, with 1 for a log on disk. If it dies, the node
+ * with the lowest peer ID among the group's members reports the loss, unless the node restarts with that log.
  * Without a member, the lowest peer in the view keeps the loss for the next member.
  */
 export class BacklogWitness {
@@ -35,10 +42,10 @@ export class BacklogWitness {
   readonly #members: MembersOf
   readonly #lost: Lost
   readonly #unsubscribe: () => void
-  /** The dead publishers with a backlog. */
+  /** The dead nodes with a backlog. */
   readonly #dead = new Map<string, { member: Member; timer: Timer }>()
   /** The groups that had a backlog at the previous check. */
-  #previous = new Map<string, string>()
+  #previous = new Map<string, Backlog>()
   #announced = ''
 
   constructor({ membership, clock, limits }: WayContext, members: MembersOf, lost: Lost) {
@@ -58,15 +65,15 @@ export class BacklogWitness {
     })
   }
 
-  /** Takes one topic of each current backlog, by queue. Those that the previous call also had are announced. */
-  check(backlogs: Map<string, string>, isStored = false): void {
-    const lasting = [...backlogs].filter(([queue]) => this.#previous.has(queue))
+  /** Takes the current backlogs, by queue. Handovers are announced at once, others if the previous call had them too. */
+  check(backlogs: Map<string, Backlog>): void {
+    const listed = [...backlogs]
+      .filter(([queue, { kind }]) => kind === 'handover' || this.#previous.has(queue))
+      .map(([queue, { topic, kind }]): AnnouncedVacancy => [queue, topic, Number(kind === 'stored')])
     this.#previous = backlogs
-    const queues = lasting.map(([queue]) => queue).join('\n')
-    if (queues === this.#announced) return
-    const listed = lasting.map(([queue, topic]): AnnouncedVacancy => [queue, topic, Number(isStored)])
+    const queues = listed.map(([queue, , isStored]) => `${isStored} ${queue}`).join('\n')
     // After a failure, the next check tries again.
-    if (announce(this.#membership, BACKLOGS_KEY, listed)) this.#announced = queues
+    if (queues !== this.#announced && announce(this.#membership, BACKLOGS_KEY, listed)) this.#announced = queues
   }
 
   #up({ record: { peer, incarnation } }: Member): void {
@@ -97,7 +104,7 @@ export class BacklogWitness {
   /** The backlogs that stay on disk remain announced, in case this node never returns. */
   stop(isStored: boolean): void {
     this.#unsubscribe()
-    if (!isStored) this.check(new Map())
+    this.check(new Map([...this.#previous].filter(([, { kind }]) => isStored && kind === 'stored')))
     for (const { timer } of this.#dead.values()) timer.cancel()
   }
 }

@@ -24,7 +24,7 @@ import type { StoredCursor } from '../cursor/cursor-records.ts'
 import type { Cursors } from '../cursor/cursors.ts'
 import { VACANCIES_KEY } from '../interest/interest-view.ts'
 import type { WayContext, WaySender } from '../way.ts'
-import { announce, BacklogWitness } from './backlog-witness.ts'
+import { announce, type Backlog, BacklogWitness } from './backlog-witness.ts'
 import type { QueueMember } from './core/member-pools.ts'
 import type { WorkItem } from './core/queue-backlog.ts'
 import { memberKey, QueueGroup } from './core/queue-group.ts'
@@ -38,6 +38,13 @@ export interface LocalMembers {
   assigned(peer: string, assignment: QueueAssignment): void
   /** Returns false if no member takes the notice. */
   notify(notice: Missed): boolean
+}
+
+/** A member on this node that a stopping publisher has handed work to. */
+interface Heir {
+  readonly queue: string
+  /** Undefined once none of that work is left. */
+  readonly inheritedTopic: string | undefined
 }
 
 /** One queue group. While it is idle, `at` is the end of its first vacancy. */
@@ -82,6 +89,7 @@ export class QueueDispatcher implements WaySender<string> {
   readonly #deletedAt = new BoundedMap<string, number>(MAX_GROUPS)
   readonly #local: LocalMembers
   readonly #witness: BacklogWitness
+  readonly #heirs = new Set<Heir>()
   readonly #queues = new Map<string, Queue>()
   /** The groups that the next dispatch visits, those that the next tick visits, and those that wait for a link. */
   readonly #changed = new Set<Queue>()
@@ -310,6 +318,14 @@ export class QueueDispatcher implements WaySender<string> {
     this.inherited++
     this.#touch(this.#queue(queue)).group.inherit(orphan, this.#c.clock.monotonic())
     return true
+  }
+
+  /** Announces that the member has the only copy of some publications, so that its group is told if this node crashes. */
+  handedOver(member: Heir): void {
+    if (this.#stopped) return
+    this.#heirs.add(member)
+    this.#announceBacklogs()
+    this.#timer ??= this.#c.clock.after(TICK_MS, () => this.#tick())
   }
 
   /** Whether the group has a known member on another node. */
@@ -568,7 +584,8 @@ export class QueueDispatcher implements WaySender<string> {
     if (this.#checkedLosses !== this.#generation) this.#losses.flush(now)
     this.#checkedLosses = this.#generation
     if (this.#vacanciesChanged) this.#announce()
-    if (this.#active.size + this.#idle.size > 0) this.#timer ??= clock.after(TICK_MS, () => this.#tick())
+    if (this.#active.size + this.#idle.size + this.#heirs.size > 0)
+      this.#timer ??= clock.after(TICK_MS, () => this.#tick())
     if (!this.#isBlocking) return
     this.#isBlocking = false
     publisher.pump()
@@ -595,10 +612,17 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   #announceBacklogs(): void {
-    const backlogged = this.#active
-      .values()
-      .filter(({ group }) => group.acknowledges && group.waiting + group.retained > 0)
-    this.#witness.check(new Map(backlogged.map(({ name, group }) => [name, group.latestTopic])), this.isStored)
+    const backlogs = new Map<string, Backlog>()
+    const kind = this.isStored ? 'stored' : 'memory'
+    for (const { name, group } of this.#active)
+      if (group.acknowledges && group.waiting + group.retained > 0)
+        backlogs.set(name, { topic: group.latestTopic, kind })
+    for (const heir of this.#heirs) {
+      const topic = heir.inheritedTopic
+      if (topic === undefined) this.#heirs.delete(heir)
+      else backlogs.set(heir.queue, { topic, kind: 'handover' })
+    }
+    this.#witness.check(backlogs)
   }
 
   /** Stops the ticks of a group that has nothing to do, and forgets one that has no state. */

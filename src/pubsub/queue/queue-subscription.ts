@@ -91,6 +91,13 @@ export class QueueSubscription extends OpenSubscription<QueueIterator> {
     this.#serve()
   }
 
+  /** The topic of an unfinished publication that a stopping publisher has handed over, if there is one. */
+  get inheritedTopic(): string | undefined {
+    const isInherited = ({ source }: Task): boolean => source?.stopping === true
+    const running = this.#running.values().map(({ task }) => task)
+    return (running.find(isInherited) ?? this.#worker.unstarted.find(isInherited))?.topic
+  }
+
   /** Takes a dead letter that cannot go through its publisher. */
   replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
     this.counts.received++

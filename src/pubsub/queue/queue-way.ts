@@ -107,6 +107,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
     if (subscription !== undefined && hasCapacity) {
       subscription.assigned(peer, assignment)
+      if (assignment.mode === 'handover' && subscription.acknowledges) this.dispatcher.handedOver(subscription)
       return
     }
     const state = subscription === undefined ? 'closed' : 'draining'

@@ -46,6 +46,28 @@ describe('the work that a stopped publisher gave to a queue member', () => {
     })
   }
 
+  for (const [when, ms, gaps] of [
+    ['before', 100, ['publisher-gone']],
+    ['after', 20_000, []]
+  ] as const) {
+    it(`is ${gaps.length > 0 ? 'a' : 'no'} gap of the group if the member crashes ${when} it has finished`, async () => {
+      await using mesh = await createMesh({ nodes: 3, latency: [5, 10] })
+      const events = record(mesh.nodes[1]!.events())
+      for (const node of mesh.nodes.slice(0, 2))
+        await (await node.agent('worker')).subscribe('jobs', () => mesh.sleep(100), { queue: 'pool' }).ready
+      const shop = await mesh.nodes[2]!.agent('shop')
+      for (const n of ALL) await shop.publish('jobs', n)
+      await mesh.nodes[2]!.stop()
+      await mesh.advance(ms)
+      mesh.crash(0)
+      await mesh.advance(90_000)
+      assert.deepEqual(
+        events.all.flatMap((one) => (one.kind === 'subscription-gap' ? one.details.reason : [])),
+        gaps
+      )
+    })
+  }
+
   for (const protection of ['sign', 'encrypt']) {
     it(`runs or is reported as dropped if it was published with ${protection}`, async () => {
       await using mesh = await createMesh({ nodes: 3, latency: [5, 10] })
