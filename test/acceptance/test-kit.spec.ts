@@ -172,6 +172,8 @@ async function script(seed: number): Promise<readonly string[]> {
   await worker.publish('day.news', 'healed', { waitFor: { subscribers: 1 } })
   await mesh.sleep(100)
   assert(heard.includes('healed'))
+  // The loop's last message may need a retransmission.
+  await mesh.sleep(2_000)
   mesh.trace.lines.push(heard.map((one) => JSON.stringify(one)).join(' '))
   return mesh.trace.lines
 }

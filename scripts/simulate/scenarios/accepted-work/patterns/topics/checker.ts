@@ -17,6 +17,9 @@ import {
   type Session
 } from './records.ts'
 
+/** After this long, a stop no longer waits for the work that members have started. */
+const DRAIN_MS = 4_000
+
 export class Checker {
   readonly #program: Program
   readonly #records: Records
@@ -75,6 +78,7 @@ export class Checker {
       one.wasFullBetween(one.stoppedAt < at ? Math.max(one.stoppingAt, publication.calledAt) : at, until)
     const isAway = (one: Process): boolean =>
       one.sleptBetween(at - SPREAD_MS, until) ||
+      (one.stoppingAt + DRAIN_MS >= at - SPREAD_MS && one.stoppingAt + DRAIN_MS <= Math.min(until, one.stoppedAt)) ||
       (one !== session.process && plan.options.durable === 'replicated' && this.#wasDown(one, at, until))
     return (
       program.excuse('unsaved-progress', keepers.values().some(isLost)) ||
@@ -109,10 +113,9 @@ export class Checker {
     const hasEnded = publishers.some(({ isStopping }) => isStopping)
     switch (details.reason) {
       case 'publisher-gone':
-        // A process that starts during the publisher's sleep cannot tell that from its end.
-        return (
-          hasEnded || wasAbsent || publishers.some((one) => one.sleptBetween(on.startedAt, on.startedAt + SPREAD_MS))
-        )
+        // A process that starts during the publisher's sleep cannot tell that from its end, and one that stops cannot wait.
+        if (publishers.some((one) => one.sleptBetween(on.startedAt, on.startedAt + SPREAD_MS))) return true
+        return hasEnded || wasAbsent || publishers.some((one) => one.sleptBetween(on.stoppingAt, on.stoppingAt))
       case 'log-replaced':
         return publishers.some((one) => one.hasCrashed || (one.isStopping && one.wasFullBetween(0, now)))
       case 'evicted':

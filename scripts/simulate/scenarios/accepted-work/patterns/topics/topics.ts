@@ -100,7 +100,9 @@ export class Topics implements Pattern {
     this.#records.publications.set(id, publication)
     const options = { ...OPTIONS[mode], ...(agent.name !== 'client' && { timeout: CYCLE_TIMEOUT_MS }) }
     const publish = () => agent.publish(topic, { id, padding: this.#padding }, options)
-    const mayFail = 'timeout' in options && program.plan.retention !== undefined
+    // A small log may be full, and a cycle that is still at work refills it.
+    const mayFail =
+      program.plan.retention !== undefined && ('timeout' in options || this.#plans.some((one) => one.isCycle))
     const { error } = await program.call(by, `publish (${mode}) to ${topic}`, id, publish, mayFail)
     if (error === undefined && !by.hasCrashed) publication.resolved = { at: program.now, lastId: this.#lastId }
   }
