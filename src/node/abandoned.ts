@@ -12,7 +12,7 @@ const KINDS = {
     'delayed message',
     "Send delayed messages from a node with a dataDir, or with `durable: 'replicated'`."
   ],
-  publications: ['publication', `${WAIT_LONGER}, or publish and subscribe with \`durable\`.`],
+  publications: ['publication', `${WAIT_LONGER}, or give the publisher a dataDir and subscribe with \`durable\`.`],
   deadLetters: ['dead letter', 'Replay or drop dead letters first, or give the node a dataDir.'],
   tasks: ['gateway task', `${WAIT_LONGER}, or set a2a.tasks and mcp.tasks to 'replicated'.`],
   rumours: ['rumour', 'Stop while a peer is reachable, or spread the rumours again.'],

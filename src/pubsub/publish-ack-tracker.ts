@@ -6,6 +6,7 @@ import { RAFT } from '../../protocols/raft/constants.ts'
 import type { IntrusiveSetMember } from '../base/core/collections/intrusive-set.ts'
 import { IntrusiveSet } from '../base/core/collections/intrusive-set.ts'
 import { afterTimeLeft } from '../base/deadline.ts'
+import { plural } from '../base/plural.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { isOrdered } from './common/options.ts'
@@ -62,7 +63,7 @@ export class PublishAckTracker {
         return
       }
       const cause = reach.transfer?.describe?.() ?? ''
-      const missed = reach.wanted > 0 ? `did not reach ${reach.wanted} subscriptions` : 'was not dispatched'
+      const missed = reach.wanted > 0 ? `did not reach ${plural(reach.wanted, 'subscription')}` : 'was not dispatched'
       reach.fail(reach.late, `The publication to "${topic}" ${missed} within ${timeout} ms.${cause}`)
     }
     const timeLeft = (): number =>

@@ -190,7 +190,7 @@ describe('pubsub: handlers that publish', () => {
     t.burst(crawler, 'pages', 1)
     await t.mesh.advance(70_000)
     assert.equal(refusal?.code, 'ERR_TIMEOUT')
-    assert.match(refusal.message, /log is full of what the subscription of agent "agent-0" to "pages"/)
+    assert.match(refusal.message, /log is full, because the subscription of agent "agent-0" to "pages"/)
     assert.partialDeepStrictEqual(refusal.details.subscription, { agent: 'agent-0', pattern: 'pages' })
     assert.ok(accepted > SMALL_LOG.messages, `${accepted} accepted`)
     assert.equal(handled, accepted)

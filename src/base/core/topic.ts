@@ -17,7 +17,7 @@ function tokens(text: string, what: 'topic' | 'pattern'): string[] {
   for (const [index, token] of list.entries()) {
     if (token === '') throw refuse('has an empty token')
     if (token.length > 1 ? /[\s*>]/.test(token) : /\s/.test(token))
-      throw refuse(`has a bad token ${JSON.stringify(token)}`)
+      throw refuse(`has a bad token ${JSON.stringify(token)}: a token has no spaces, and a wildcard is a whole token`)
     if (what === 'topic' && (token === '*' || token === '>'))
       throw refuse('has a wildcard, which only subscription patterns may have')
     if (token === '>' && index < list.length - 1) throw refuse('has a ">" before its end')

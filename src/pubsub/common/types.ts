@@ -134,6 +134,7 @@ export interface SubscribeOptions extends QueueOptions {
   /**
    * Default `'at-least-once'`, unless `overflow` is set. Each publisher's log then keeps the messages that the
    * subscription has yet to read, and `publish()` waits if they fill it. `ERR_GAP` reports messages that cannot be had.
+   * If you pass it explicitly, a loop that is left early also leaves its current message for the next loop.
    *
    * With `'at-most-once'`, the subscription holds no log, `overflow` applies to its full queue, and it may be served by
    * broadcast.

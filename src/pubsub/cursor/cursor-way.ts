@@ -158,7 +158,7 @@ export class CursorWay implements Way {
     const isInOutage = state !== 'parked' && !this.cursors.isReachable(peer)
     return {
       movedAt: isInOutage ? clock.monotonic() : movedAt,
-      cause: `The publication log is full of what ${what} has yet to read. ${remedy}`,
+      cause: `The publication log is full, because ${what} has not read it. ${remedy}`,
       details: queue === undefined ? { peer, agent, name, pattern } : { queue, pattern }
     }
   }

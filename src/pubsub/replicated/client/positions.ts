@@ -1,5 +1,6 @@
 /** `node.positions`: lists, declares and deletes the positions that the topics group keeps. */
 
+import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_AGENT_CHARS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { ConsumerName, DeclareReply, PositionsReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { optionError } from '../../../base/core/option-errors.ts'
@@ -43,9 +44,18 @@ export function positionsOf(
       const isInLog = await deleteInLogs({ agent, queue, pattern, name: position.name })
       // A mesh without a control plane has only the positions of `durable: true`.
       if (isInLog && !deleting.leader.hasTarget) return true
-      return (await deleting.call<boolean>({ op: 'delete', ...name }, wait)) || isInLog
+      return (await deleting.call<boolean>({ op: 'delete', ...name }, wait).catch(explainUnknown)) || isInLog
     }
   }
+}
+
+/** Without a control plane, the likely cause is a wrong name. */
+function explainUnknown(error: MeshError): never {
+  if (error.code !== 'ERR_NO_CONSENSUS') throw error
+  const message =
+    "This node's log has no such position, and the mesh has no control plane that could keep one. " +
+    'Check its pattern and names, and that its subscription is closed.'
+  throw new MeshError(error.code, message, { cause: error })
 }
 
 function waitOf(options: WaitOptions, ...more: string[]): CallOptions {
