@@ -110,7 +110,7 @@ export class Cursors {
     this.#isStoring = log.newest > 0 || loaded.size > 0
     for (const [cursor, stored] of loaded) {
       // A crash or a restore may have shortened the log.
-      cursor.position = Math.min(cursor.position, log.newest)
+      cursor.position = cursor.acknowledged = Math.min(cursor.position, log.newest)
       cursor.countedAfter = 0
       cursor.last = this.#lastMatch(cursor)
       if (cursor.owner.queue !== undefined) this.storedQueues.set(cursor, stored)
@@ -297,8 +297,9 @@ export class Cursors {
     cursor.isIdle = state === 'idle' || cursor.owner.kind === 'yielding'
     cursor.received = Math.min(received, cursor.sent)
     if (cursor.received === cursor.sent) sender.unacknowledged.delete(cursor)
-    if (position !== cursor.position && isDurable(cursor.owner)) this.#durable.changed(cursor)
     const needed = Math.min(position, cursor.received)
+    if (needed !== cursor.acknowledged && isDurable(cursor.owner)) this.#durable.changed(cursor)
+    cursor.acknowledged = needed
     if (cursor.isPinning && !isDurable(cursor.owner)) this.table.advance(cursor, needed)
     else if (cursor.isPinning || state === 'reading') this.table.rewind(cursor, needed, this.log.newest)
     if (state !== 'reading') sender.suspend(cursor, 'paused')
@@ -320,7 +321,9 @@ export class Cursors {
     sender.suspend(cursor, 'unplaced')
     const place = (creation?: LogCut): void => {
       if (sender.cursors.get(seek.id) !== cursor || cursor.state !== 'unplaced') return
-      const { position, isDiverged, cut, excused = 0 } = startOf(seek, cursor.owner.pattern, log, creation)
+      // A durable subscription forgets its position in the log of a publisher that has long been away.
+      const finished = seek.start === 'position' && seek.log !== log.logId ? cursor.acknowledged : 0
+      const { position, isDiverged, cut, excused = finished } = startOf(seek, cursor.owner.pattern, log, creation)
       this.rewind(cursor, position, seek.start === 'position' && !isDiverged)
       Object.assign(cursor, { cut, lostThrough: excused, isConfirmed: false })
       // The answer to the notice says whether the subscription has room.

@@ -163,7 +163,8 @@ export class DurableCursors {
   #record(key: string): StoredCursor | undefined {
     const cursor = [...(this.#byKey.get(key) ?? [])].sort((a, b) => a.position - b.position)[0]
     if (cursor === undefined) return undefined
-    const { owner, position } = cursor
+    const { owner } = cursor
+    const position = Math.min(cursor.position, cursor.acknowledged)
     return { owner, position, patterns: [owner.pattern], idle: this.#idleFor(cursor) }
   }
 

@@ -51,6 +51,8 @@ export class Cursor {
   state: CursorState = 'live'
   /** The reader needs the matching entries above this one. */
   position: number
+  /** The position that its reader has acknowledged last. That of a new cursor is only a guess. */
+  acknowledged = 0
   /** The last entry that has reached the reader, and the last that was sent to it. */
   received: number
   sent: number
