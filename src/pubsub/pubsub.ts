@@ -349,8 +349,8 @@ export class PubSub {
     this.#drain.end()
     this.#ackTracker.stop()
     this.#isStopped = true
-    this.context.peerClocks.stop()
     this.#stopped.abort(error)
+    this.context.peerClocks.stop()
     await this.#subscriptions.close()
     await rendezvous.stop()
     // The other ways keep handling acknowledgements while the log waits for the disk.

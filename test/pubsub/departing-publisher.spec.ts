@@ -75,10 +75,13 @@ describe('a publisher that stops gracefully', () => {
           await mesh.advance(10_000)
           const seen = early ?? readers.map((read) => read())
           await mesh.advance(1_000)
+          // The backlog of an at-least-once group stays on the publisher's disk.
           assert.deepEqual(
             seen.map(({ data }) => data.length),
-            KINDS.map(() => 30)
+            KINDS.map(({ queue }) => (queue === 'b' && reading === 'after' ? 0 : 30))
           )
+          await mesh.restart(1)
+          await mesh.advance(5_000)
           for (const { data } of seen)
             assert.deepEqual(
               data.sort((a, b) => a - b),

@@ -278,7 +278,7 @@ export class QueueCursor implements LocalReader {
     const mayBeOwed = delivery === 'at-least-once' && view.mayBeLate(peer)
     const located = (time: number | undefined): void => {
       this.#locating--
-      if (this.#isClosed || state.current.to !== OPEN_ENDED) return
+      if (this.#isClosed || this.#c.stopped.aborted || state.current.to !== OPEN_ENDED) return
       // Without an answer, the member may be of any age.
       if (time === undefined && mayBeOwed) this.#reread(state, floor())
       if (time !== undefined && view.learnsLate(peer, steady.fromMonotonic(time)))

@@ -230,8 +230,9 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
   /** Tells the feed of a change, and closes the subscription if it has finished its backlog. */
   review(): void {
     this.feed?.source.review()
-    // Deferred, because the loop that has settled the last message may be about to wait for the next.
-    if (this.#emptied !== undefined) queueMicrotask(() => void (this.unhandled === 0 && this.finish().catch(() => {})))
+    if (this.#emptied === undefined) return
+    // Deferred, because a loop may be about to wait for the next message, or to begin again after a gap.
+    this.#components.clock.endOfIteration(() => void (this.unhandled === 0 && this.finish().catch(() => {})))
   }
 
   offsets(): LogProgress[] {
