@@ -146,7 +146,11 @@ export class TopicClient {
   }
 
   #scheduleSearch(): void {
-    this.#search ??= this.#components.clock.after(backoff(FIRST_SEARCH_MS, this.#searches++, MAX_SEARCH_MS), () => {
+    if (this.#search !== undefined) return
+    const { clock } = this.#components
+    const delay = backoff(FIRST_SEARCH_MS, this.#searches++, MAX_SEARCH_MS)
+    // In a mesh without voters, an idle node with a subscription searches for ever.
+    this.#search = clock.after(delay < 1_000 ? delay : (clock.align?.(delay) ?? delay), () => {
       this.#search = undefined
       this.#reportOutage()
       this.#review()
