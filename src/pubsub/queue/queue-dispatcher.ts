@@ -54,6 +54,8 @@ interface Queue extends Due {
   readonly cursor: QueueCursor
   /** Whether it has had a durable member. */
   isDurable: boolean
+  /** Whether its backlog may have work that is not in this node's log: replicated publications, or orphans. */
+  hasUnlogged?: boolean
   /** Its announced members, and those on other nodes. */
   readonly members: Set<QueueInterest>
   readonly remoteMembers: Set<QueueInterest>
@@ -292,8 +294,10 @@ export class QueueDispatcher implements WaySender<string> {
     const { queues, counted, hasRemote } = this.#route(topic)
     const { sequence, skippedQueues } = publication
     if (sequence === 0)
-      for (const queue of without(queues, skippedQueues))
+      for (const queue of without(queues, skippedQueues)) {
         this.#touch(queue).group.push(topic, publication.bytes, this.#c.clock.monotonic())
+        queue.hasUnlogged = true
+      }
     publication.groups = without(counted, skippedQueues).length
     if (publication.groups > 0 && publication.path === 'local' && hasRemote) publication.path = 'direct'
   }
@@ -316,7 +320,9 @@ export class QueueDispatcher implements WaySender<string> {
   inherit(queue: string, orphan: Required<AssignedMessage>): boolean {
     if (this.#c.stopped.aborted || !this.orphans.canMove(orphan)) return false
     this.inherited++
-    this.#touch(this.#queue(queue)).group.inherit(orphan, this.#c.clock.monotonic())
+    const heir = this.#touch(this.#queue(queue))
+    heir.group.inherit(orphan, this.#c.clock.monotonic())
+    heir.hasUnlogged = true
     return true
   }
 
@@ -613,10 +619,13 @@ export class QueueDispatcher implements WaySender<string> {
 
   #announceBacklogs(): void {
     const backlogs = new Map<string, Backlog>()
-    const kind = this.isStored ? 'stored' : 'memory'
-    for (const { name, group } of this.#active)
+    for (const queue of this.#active) {
+      const { name, group } = queue
+      queue.hasUnlogged &&= group.waiting > 0
+      const kind = this.isStored && !queue.hasUnlogged ? 'stored' : 'memory'
       if (group.acknowledges && group.waiting + group.retained > 0)
         backlogs.set(name, { topic: group.latestTopic, kind })
+    }
     for (const heir of this.#heirs) {
       const topic = heir.inheritedTopic
       if (topic === undefined) this.#heirs.delete(heir)
