@@ -289,6 +289,10 @@ export class QueueDispatcher implements WaySender<string> {
     return !isBlocked
   }
 
+  /** Whether an at-least-once group can get the replicated publication only from this node. */
+  readonly isNeeded = ({ topic, skippedQueues }: Publication): boolean =>
+    without(this.#route(topic).queues, skippedQueues).some(({ group }) => group.acknowledges)
+
   /** The groups' cursors read a logged publication. A replicated one goes to the groups that have no position yet. */
   add(topic: string, publication: Publication): void {
     const { queues, counted, hasRemote } = this.#route(topic)

@@ -21,7 +21,7 @@ import { IdleWatch } from './client/idle-watch.ts'
 import { LetterClient } from './client/letter-client.ts'
 import { OwnPublications } from './client/own-publications.ts'
 import { QueueFeed } from './client/queue-feed.ts'
-import { ReplicatedPublisher } from './client/replicated-publisher.ts'
+import { type IsNeeded, ReplicatedPublisher } from './client/replicated-publisher.ts'
 import { TopicClient } from './client/topic-client.ts'
 import { OrderedCursors } from './cursors.ts'
 import type { TopicReplica } from './leader/topic-replica.ts'
@@ -41,7 +41,8 @@ export class ReplicatedTopics {
   /** The last calls of closed subscriptions. They never reject. */
   readonly #leaving = new Set<Promise<unknown>>()
 
-  constructor(context: WayContext, { limits, consensus, store, mayVote, topicReplica, letterKept }: Replication) {
+  constructor(context: WayContext, replication: Replication, isNeeded: IsNeeded) {
+    const { limits, consensus, store, mayVote, topicReplica, letterKept } = replication
     const { self, clock, links, membership, emit } = context
     this.#c = context
     this.#group = new PagedClient<Call, TopicReplica>({
@@ -65,7 +66,7 @@ export class ReplicatedTopics {
     this.letters = new LetterClient({ clock, membership, leader, led })
     this.client = new TopicClient({ clock, leader, locator, emit })
     this.#watch = new IdleWatch(clock, this.client)
-    this.publisher = new ReplicatedPublisher(context, this.client)
+    this.publisher = new ReplicatedPublisher(context, this.client, isNeeded)
   }
 
   #leaderComponents(own: Replication['limits'], letterKept: Replication['letterKept']): LeaderComponents {

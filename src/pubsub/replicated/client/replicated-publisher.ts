@@ -19,13 +19,18 @@ import type { TopicClient } from './topic-client.ts'
 /** Acknowledged subscriptions read the group's log, and so do the queue groups that the leader names. */
 const LIVE_WAYS: readonly WayName[] = ['direct', 'broadcast', 'local', 'queue']
 
+/** Whether an at-least-once queue group without a position wants the publication. */
+export type IsNeeded = (publication: Publication) => boolean
+
 /** At-most-once subscriptions get the message from its publisher, so that they cost the leader nothing. */
 export class ReplicatedPublisher {
   readonly submitter: TopicSubmitter
   readonly #c: WayContext
   readonly #client: TopicClient
+  readonly #isNeeded: IsNeeded
 
-  constructor(context: WayContext, client: TopicClient) {
+  constructor(context: WayContext, client: TopicClient, isNeeded: IsNeeded) {
+    this.#isNeeded = isNeeded
     this.#c = context
     this.#client = client
     this.submitter = new TopicSubmitter(context.clock, client.leader, () => randomId(context.rng))
@@ -62,7 +67,7 @@ export class ReplicatedPublisher {
     })
   }
 
-  /** The message is stored, so a failure here is reported and does not fail the call. */
+  /** The message is stored, so a failure here fails the call only if a queue group would lose it. */
   #dispatch(
     { id }: Message,
     publication: Publication,
@@ -77,7 +82,8 @@ export class ReplicatedPublisher {
     publication.ways = LIVE_WAYS
     if (queues.length > 0)
       publication.skippedQueues = queues.flatMap(([queue, pattern]) => (matches(pattern, topic) ? queue : []))
-    const undelivered = (error: unknown): PublishResult => {
+    const undelivered = (error: unknown): PublishResult | Promise<never> => {
+      if (this.#isNeeded(publication)) return Promise.reject(error)
       incidents.undelivered('', (error as MeshError).code)
       return result
     }
