@@ -190,7 +190,7 @@ export class DurableCursors {
         else stuck(cursor)
       }
       this.save('idle')
-      // A node that starts later must not begin the retention anew.
+      // A node that starts later must not restart the retention period.
       if (this.#isAnnouncing) this.#announceSoon()
       this.#timer = this.#byKey.size > 0 ? this.#watch() : undefined
     })
