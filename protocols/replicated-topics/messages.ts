@@ -29,12 +29,13 @@ const member = f.count
 
 /** A position that the group keeps: a queue group's if `queue` is set, otherwise that of `agent`'s subscription. */
 export type ConsumerName = Readonly<f.MapShape<typeof CONSUMER>>
+export type QueuePattern = readonly [queue: string, pattern: string]
 export type MemberCall = ConsumerName & { readonly member: number }
 
 export const OPERATIONS = {
   pages: PAGES,
-  /** The body is a batch. A call with the same `session` and `serial` is stored once. */
-  publish: { session: f.count, serial: f.count },
+  /** The body is a batch, and `queues` want some of it. A call with the same `session` and `serial` is stored once. */
+  publish: { session: f.count, serial: f.count, queues: f.optional(f.list(f.tuple(queue, TEXT), MAX_ITEMS)) },
   /** Like `publish` for a dead letter of `publisher`, which only this queue group gets. */
   replay: { session: f.count, publisher: name, queue },
   /** Lists the dead letters whose number is above `after`. */
@@ -94,8 +95,8 @@ export interface PublishReply {
   readonly first: number
   /** By position in the batch: the sequence number of an earlier copy, or why the publication was refused. */
   readonly exceptions: readonly (readonly [index: number, outcome: number | RemoteErrorShape])[]
-  /** The queue groups that read some of these publications from the log. */
-  readonly queues: readonly (readonly [queue: string, pattern: string])[]
+  /** Set in the reply to `replay`: whether the queue group has a position that reads the publication. */
+  readonly isRead?: boolean
   /** The refused publications that would fit in a call without the others. */
   readonly again?: readonly number[]
   /** The publications whose topics wait for a position to make room in the log, and that position's pattern. */

@@ -92,7 +92,7 @@ export class PubSub {
     const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context))
     const local = createLocalWay(context, broadcast.channels)
     const queue: QueueWay = (this.#queue = new QueueWay(context, cursorWay))
-    const replicated = (this.#replicated = new ReplicatedWay(context, cursors, reliable, queue.dispatcher.isNeeded))
+    const replicated = (this.#replicated = new ReplicatedWay(context, cursors, reliable, queue.dispatcher.queuesOf))
     const ways: readonly Way[] = [cursorWay, reliable, direct, broadcast, local, queue, replicated]
     // The log assigns the sequence number. Local delivery follows the senders with a causal stamp, because it runs
     // filters, which may publish.

@@ -6,7 +6,7 @@ import { collect, createTestMesh, message } from './mesh.ts'
 
 const AT_MOST_ONCE = { delivery: 'at-most-once' } as const
 /** The ways of a replicated publication, which is not logged. */
-const ways: WayName[] = ['direct', 'local', 'queue']
+const ways: WayName[] = ['direct', 'local']
 const RELIABLE = { delivery: 'at-least-once' } as const
 
 /** A mesh of two nodes. The first is the publisher, with its components exposed. */
@@ -47,7 +47,7 @@ describe('the route of a topic', () => {
     assert.deepEqual([waysOf('orders'), waysOf('alerts')], [['log', 'queue', 'local-cursors'], ['log']])
   })
 
-  it('can be restricted to some ways and queue groups for one publication', async () => {
+  it('can be restricted to some ways for one publication', async () => {
     await using pair = await createPair()
     const { time, pubsub, subscribe, submit } = pair
     const seen = {
@@ -55,35 +55,32 @@ describe('the route of a topic', () => {
       direct: collect(await subscribe('there', 'orders', AT_MOST_ONCE)),
       reliableLocal: collect(await subscribe('here', 'orders', RELIABLE)),
       reliable: collect(await subscribe('there', 'orders', RELIABLE)),
-      billing: collect(await subscribe('there', 'orders', { queue: 'billing' })),
-      audit: collect(await subscribe('there', 'orders', { queue: 'audit' }))
+      billing: collect(await subscribe('there', 'orders', { queue: 'billing' }))
     }
-    const restricted = await submit('restricted', { ways, skippedQueues: ['audit'] })
-    await submit('skipping', { ways, skippedQueues: ['billing'] })
+    const restricted = await submit('restricted', { ways })
     await submit('plain')
     await time.advance(1_000)
     const { local, remote, groups, sequence } = restricted
-    assert.deepEqual({ local, remote, groups, sequence }, { local: 1, remote: 1, groups: 1, sequence: 0 })
+    assert.deepEqual({ local, remote, groups, sequence }, { local: 1, remote: 1, groups: 0, sequence: 0 })
     assert.equal(pubsub.stats().retained, 1)
     assert.deepEqual(
       Object.fromEntries(Object.entries(seen).map(([name, messages]) => [name, messages.map(({ data }) => data)])),
       {
-        local: ['restricted', 'skipping', 'plain'],
-        direct: ['restricted', 'skipping', 'plain'],
+        local: ['restricted', 'plain'],
+        direct: ['restricted', 'plain'],
         reliableLocal: ['plain'],
         reliable: ['plain'],
-        billing: ['restricted', 'plain'],
-        audit: ['skipping', 'plain']
+        billing: ['plain']
       }
     )
   })
 
-  it('is not blocked by the full backlog of a skipped queue group', async () => {
+  it('is not blocked by the full backlog of a queue group if it bypasses the log', async () => {
     const { log } = DEFAULT_LIMITS
     await using pair = await createPair({ log: { ...log, retention: { ...log.retention, messages: 1 } } })
     await pair.subscribe('there', 'orders', { queue: 'audit', ...RELIABLE })
     await pair.submit('first')
     assert.throws(() => pair.submit('second'), { code: 'ERR_BACKPRESSURE' })
-    assert.equal((await pair.submit('third', { ways, skippedQueues: ['audit'] })).groups, 0)
+    assert.equal((await pair.submit('third', { ways })).groups, 0)
   })
 })

@@ -1,4 +1,4 @@
-/** Tests whether a topic pattern matches a topic or covers another pattern. */
+/** Tests whether a topic pattern matches a topic or covers or intersects another pattern. */
 
 /** Whether a valid pattern matches a valid topic. To match many patterns, use `PatternTrie`. */
 export function matches(pattern: string, topic: string): boolean {
@@ -23,6 +23,16 @@ export function covers(wide: string, narrow: string): boolean {
     from = to + 1
   }
   return false
+}
+
+/** Whether some topic matches both patterns. */
+export function intersects(first: string, second: string): boolean {
+  const [one, other] = [first.split('.'), second.split('.')]
+  for (let i = 0; i < one.length && i < other.length; i++) {
+    if (one[i] === '>' || other[i] === '>') return true
+    if (one[i] !== other[i] && one[i] !== '*' && other[i] !== '*') return false
+  }
+  return one.length === other.length
 }
 
 function endOf(text: string, from: number): number {

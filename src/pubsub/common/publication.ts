@@ -28,8 +28,6 @@ export class Publication {
   readonly ordered: boolean
   /** Restricts it to these ways. Use a constant, because restricted routes are cached by identity. */
   ways: readonly WayName[] | undefined
-  /** The queue groups that read a replicated publication from the voters. */
-  skippedQueues: readonly string[] | undefined
   /** Set if the node had not joined the mesh. It waits for any join, during the wait for the first, or no longer. */
   awaitsJoin: 'always' | 'first' | 'over' | undefined
   /** Set if receivers must acknowledge it. */

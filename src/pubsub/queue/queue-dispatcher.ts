@@ -4,6 +4,7 @@ import { FRAME, MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/con
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
+import type { QueuePattern } from '../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap, MAX_TRACKED_PEERS } from '../../base/core/collections/bounded-map.ts'
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { isLongPath } from '../../base/core/flow/adaptive-window.ts'
@@ -54,8 +55,8 @@ interface Queue extends Due {
   readonly cursor: QueueCursor
   /** Whether it has had a durable member. */
   isDurable: boolean
-  /** Whether its backlog may have work that is not in this node's log: replicated publications, or orphans. */
-  hasUnlogged?: boolean
+  /** Whether its backlog may have orphans, which are not in this node's log. */
+  hasOrphans?: boolean
   /** Its announced members, and those on other nodes. */
   readonly members: Set<QueueInterest>
   readonly remoteMembers: Set<QueueInterest>
@@ -128,8 +129,6 @@ export class QueueDispatcher implements WaySender<string> {
   #stopped = false
   #lostByClosing = 0
   #unstoredLetters = 0
-  /** A publication that is not in the log waits for room in a backlog. */
-  #isBlocking = false
 
   constructor(context: WayContext, log: Cursors, local: LocalMembers) {
     const { self, limits, sendMissed } = (this.#c = context)
@@ -281,30 +280,22 @@ export class QueueDispatcher implements WaySender<string> {
     return this.#route(topic).queues.some(({ group }) => group.hasAbsent(topic)) ? 'open' : undefined
   }
 
-  /** Only a publication that bypasses the log needs room in the backlogs. */
-  canTake(topic: string, { sequence, ways, skippedQueues }: Publication): boolean {
-    if (sequence > 0 || ways === undefined || ways.includes('log')) return true
-    const isBlocked = without(this.#route(topic).queues, skippedQueues).some(({ group }) => group.isFull)
-    this.#isBlocking ||= isBlocked
-    return !isBlocked
+  canTake(): boolean {
+    return true
   }
 
-  /** Whether an at-least-once group can get the replicated publication only from this node. */
-  readonly isNeeded = ({ topic, skippedQueues }: Publication): boolean =>
-    without(this.#route(topic).queues, skippedQueues).some(({ group }) => group.acknowledges)
-
-  /** The groups' cursors read a logged publication. A replicated one goes to the groups that have no position yet. */
+  /** The groups' cursors read the publication from the log, so this only counts them. */
   add(topic: string, publication: Publication): void {
-    const { queues, counted, hasRemote } = this.#route(topic)
-    const { sequence, skippedQueues } = publication
-    if (sequence === 0)
-      for (const queue of without(queues, skippedQueues)) {
-        this.#touch(queue).group.push(topic, publication.bytes, this.#c.clock.monotonic())
-        queue.hasUnlogged = true
-      }
-    publication.groups = without(counted, skippedQueues).length
+    const { counted, hasRemote } = this.#route(topic)
+    publication.groups = counted.length
     if (publication.groups > 0 && publication.path === 'local' && hasRemote) publication.path = 'direct'
   }
+
+  /** The groups that may lack a position at the voters. A durable one without a member has one, unless it was deleted. */
+  readonly queuesOf = (topic: string): QueuePattern[] =>
+    this.#route(topic).queues.flatMap(({ name, group, isDurable, members }) =>
+      isDurable && members.size === 0 ? [] : group.patternsFor(topic).map((pattern) => [name, pattern] as const)
+    )
 
   /** Adds a dead letter to the backlog of one group. */
   replay(name: string, topic: string, bytes: Uint8Array, settled: Settled): void {
@@ -326,7 +317,7 @@ export class QueueDispatcher implements WaySender<string> {
     this.inherited++
     const heir = this.#touch(this.#queue(queue))
     heir.group.inherit(orphan, this.#c.clock.monotonic())
-    heir.hasUnlogged = true
+    heir.hasOrphans = true
     return true
   }
 
@@ -582,7 +573,7 @@ export class QueueDispatcher implements WaySender<string> {
 
   #dispatch(): void {
     if (this.#stopped) return
-    const { clock, self, publisher } = this.#c
+    const { clock, self } = this.#c
     const queues = [...this.#changed]
     this.#changed.clear()
     const now = clock.monotonic()
@@ -596,9 +587,6 @@ export class QueueDispatcher implements WaySender<string> {
     if (this.#vacanciesChanged) this.#announce()
     if (this.#active.size + this.#idle.size + this.#heirs.size > 0)
       this.#timer ??= clock.after(TICK_MS, () => this.#tick())
-    if (!this.#isBlocking) return
-    this.#isBlocking = false
-    publisher.pump()
   }
 
   #tick(): void {
@@ -625,8 +613,8 @@ export class QueueDispatcher implements WaySender<string> {
     const backlogs = new Map<string, Backlog>()
     for (const queue of this.#active) {
       const { name, group } = queue
-      queue.hasUnlogged &&= group.waiting > 0
-      const kind = this.isStored && !queue.hasUnlogged ? 'stored' : 'memory'
+      queue.hasOrphans &&= group.waiting > 0
+      const kind = this.isStored && !queue.hasOrphans ? 'stored' : 'memory'
       if (group.acknowledges && group.waiting + group.retained > 0)
         backlogs.set(name, { topic: group.latestTopic, kind })
     }
@@ -651,8 +639,4 @@ export class QueueDispatcher implements WaySender<string> {
     cursor.close()
     this.#servedThrough.touch(name, this.#log.log.newest)
   }
-}
-
-function without(queues: readonly Queue[], skipped: readonly string[] | undefined): readonly Queue[] {
-  return skipped ? queues.filter(({ name }) => !skipped.includes(name)) : queues
 }

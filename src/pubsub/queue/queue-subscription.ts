@@ -265,10 +265,7 @@ export class QueueSubscription extends OpenSubscription<QueueIterator> {
     }
     const admitted = isWanted && this.filter.admit(task)
     const message = admitted === false ? undefined : this.filter.read(task, admitted)
-    // A publisher sends a replicated publication until the group has a position, which then reads it from the log too.
-    const { durable, from } = this.request.options
-    const isCopy = message?.guarantee?.replicated && check === 'mayDeliver' && (from ? from === 'start' : durable)
-    if (message !== undefined && !isCopy) return message
+    if (message !== undefined) return message
     const failure = this.filter.takeFailure()
     if (failure !== undefined) this.gap(publisher, failure, 1)
     this.#worker.skip(task, admitted === false && failure === undefined ? 'declined' : 'done')

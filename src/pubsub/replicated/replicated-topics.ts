@@ -21,7 +21,8 @@ import { IdleWatch } from './client/idle-watch.ts'
 import { LetterClient } from './client/letter-client.ts'
 import { OwnPublications } from './client/own-publications.ts'
 import { QueueFeed } from './client/queue-feed.ts'
-import { type IsNeeded, ReplicatedPublisher } from './client/replicated-publisher.ts'
+import { ReplicatedPublisher } from './client/replicated-publisher.ts'
+import type { QueuesOf } from './client/submitter.ts'
 import { TopicClient } from './client/topic-client.ts'
 import { OrderedCursors } from './cursors.ts'
 import type { TopicReplica } from './leader/topic-replica.ts'
@@ -41,7 +42,7 @@ export class ReplicatedTopics {
   /** The last calls of closed subscriptions. They never reject. */
   readonly #leaving = new Set<Promise<unknown>>()
 
-  constructor(context: WayContext, replication: Replication, isNeeded: IsNeeded) {
+  constructor(context: WayContext, replication: Replication, queuesOf: QueuesOf) {
     const { limits, consensus, store, mayVote, topicReplica, letterKept } = replication
     const { self, clock, links, membership, emit } = context
     this.#c = context
@@ -66,7 +67,7 @@ export class ReplicatedTopics {
     this.letters = new LetterClient({ clock, membership, leader, led })
     this.client = new TopicClient({ clock, leader, locator, emit })
     this.#watch = new IdleWatch(clock, this.client)
-    this.publisher = new ReplicatedPublisher(context, this.client, isNeeded)
+    this.publisher = new ReplicatedPublisher(context, this.client, queuesOf)
   }
 
   #leaderComponents(own: Replication['limits'], letterKept: Replication['letterKept']): LeaderComponents {
@@ -99,9 +100,9 @@ export class ReplicatedTopics {
     options: SubscribeOptions,
     storage?: PositionStorage
   ): Promise<void> | undefined {
-    const { clock, admission, limits, emit } = this.#c
+    const { clock, steady, admission, limits, emit } = this.#c
     const { owner } = subscription
-    const shared = { clock, client: this.client, from: logStartOf(options) }
+    const shared = { clock, steady, client: this.client, from: logStartOf(options) }
     let feed: GroupFeed | QueueFeed
     if (subscription instanceof QueueSubscription) {
       const caller = { ...this.#callerOf(subscription, options), queue: options.queue! }
@@ -114,7 +115,6 @@ export class ReplicatedTopics {
       }
       const own = this.#own.get(subscription) ?? new OwnPublications(this.publisher.submitter, subscription.signal)
       const parts = {
-        steady: this.#c.steady,
         watch: this.#watch,
         own,
         cursorInterval: limits.log.cursor,

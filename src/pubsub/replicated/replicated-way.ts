@@ -14,7 +14,7 @@ import type { ReaderWay } from '../reader/reader-way.ts'
 import type { OpenSubscription } from '../subscription/open-subscription.ts'
 import { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
-import type { IsNeeded } from './client/replicated-publisher.ts'
+import type { QueuesOf } from './client/submitter.ts'
 import { OrderedCursors } from './cursors.ts'
 import { ReplicatedTopics } from './replicated-topics.ts'
 import { OrderedPublications } from './total-order/ordered-publications.ts'
@@ -29,14 +29,14 @@ export class ReplicatedWay implements Way {
   readonly #held = new Set<ReliableSubscription>()
   #store: Store | undefined
 
-  constructor(context: WayContext, cursors: Cursors, logs: ReaderWay, isNeeded: IsNeeded) {
+  constructor(context: WayContext, cursors: Cursors, logs: ReaderWay, queuesOf: QueuesOf) {
     const { ordering, replication } = context
     this.#c = context
     this.#logs = logs
     this.ordered =
       ordering &&
       new OrderedPublications({ ...context, ordering, subscribedPeers: (topic) => cursors.subscribedPeers(topic) })
-    this.#topics = replication && new ReplicatedTopics(context, replication, isNeeded)
+    this.#topics = replication && new ReplicatedTopics(context, replication, queuesOf)
   }
 
   /** Throws `ERR_NO_CONSENSUS`. */

@@ -40,6 +40,58 @@ describe('queue groups on replicated publications', () => {
     assert.deepEqual(member.got, [0])
   })
 
+  for (const [kind, options] of [
+    ['durable', SHARED],
+    ['not durable', { queue: 'workers' }]
+  ] as const) {
+    it(`keep what is published while no member can reach the leader (${kind})`, async () => {
+      await using kit = await topicsMesh({ voters: 1, others: 2 })
+      await kit.publish([0])
+      kit.mesh.partition([0], [2])
+      const worker = await kit.mesh.nodes[2]!.agent('reader')
+      worker.subscribe('orders.>', { ...options, from: 'now' }).ready.catch(() => {})
+      await kit.mesh.advance(3_000)
+      await kit.publish([1, 2])
+      kit.mesh.crash(1)
+      kit.mesh.crash(2)
+      await kit.mesh.advance(20_000)
+      const member = await kit.subscribe(3, { ...options, from: 'now' })
+      await kit.mesh.advance(2_000)
+      assert.deepEqual([member.got, member.errors], [[1, 2], []])
+      const positions = await collect(kit.mesh.nodes[3]!.positions.list())
+      assert.deepEqual(
+        positions.map(({ queue, lag }) => [queue, lag]),
+        [['workers', 0]]
+      )
+    })
+  }
+
+  it('start at the oldest publication although a publisher has heard of them first', async () => {
+    await using kit = await topicsMesh({ voters: 1 })
+    await kit.publish([0])
+    kit.mesh.partition([0], [2])
+    const member = read((await kit.mesh.nodes[2]!.agent('reader')).subscribe('orders.>', SHARED))
+    await kit.mesh.advance(1_000)
+    await kit.publish([1])
+    kit.mesh.heal()
+    await kit.until(() => member.got.length >= 2)
+    await kit.mesh.advance(2_000)
+    assert.deepEqual(sorted(member.got), [0, 1])
+  })
+
+  it('start at their creation if neither the leader nor the publisher has heard of them', async () => {
+    await using kit = await topicsMesh({ voters: 1 })
+    await kit.publish([0])
+    await kit.mesh.advance(1_000)
+    kit.mesh.partition([0, 1], [2])
+    const member = await kit.subscribe(2, { queue: 'workers' })
+    await kit.publish([1])
+    kit.mesh.crash(1)
+    kit.mesh.heal()
+    await kit.mesh.advance(20_000)
+    assert.deepEqual(member.got, [1])
+  })
+
   it('also get ordinary publications', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const member = await kit.subscribe(2, SHARED)

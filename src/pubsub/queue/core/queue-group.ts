@@ -197,6 +197,11 @@ export class QueueGroup {
     return this.#pools.matching(topic).some(({ collects }) => collects)
   }
 
+  /** The patterns for which publications of the topic belong in the backlog. */
+  patternsFor(topic: string): string[] {
+    return this.#pools.matching(topic).flatMap(({ collects, pattern }) => (collects ? pattern : []))
+  }
+
   /** Whether a member that matches the topic is reconnecting. */
   hasAbsent(topic: string): boolean {
     return this.#pools.matching(topic).some(({ absent }) => absent.size > 0)

@@ -10,14 +10,16 @@ import { NOT_OWNER } from '../../../base/core/control-plane.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { replicatedGapError } from '../../common/gaps.ts'
+import type { SteadyClock } from '../../common/steady-clock.ts'
 import type { LogStart } from '../../log/log-start.ts'
 import type { QueueSubscription } from '../../queue/queue-subscription.ts'
 import { waitReady } from '../wait-ready.ts'
-import { locateFrom } from './log-start.ts'
+import { type Locate, locateEnd, locateFrom } from './log-start.ts'
 import { LAST_CALLS_MS, type TopicClient } from './topic-client.ts'
 
 export interface QueueFeedComponents {
   readonly clock: Clock
+  readonly steady: SteadyClock
   readonly client: TopicClient
   readonly subscription: QueueSubscription
   readonly caller: MemberCall & { readonly queue: string }
@@ -52,11 +54,14 @@ export class QueueFeed {
   #isDue = false
   #reporting: Promise<void> | undefined
   #hasCalled: boolean
+  /** Set if `ready` has resolved without an answer of the leader. */
+  #isLate: boolean
 
   constructor(components: QueueFeedComponents) {
     const { clock, client, subscription, durable } = components
     this.#c = components
     this.#hasCalled = client.leader.hasTarget
+    this.#isLate = !durable && !this.#hasCalled
     subscription.onLogReport = (report) => this.#queueReport(report)
     const joined = this.#join()
     joined.then(() => this.#follow()).catch((error) => subscription.fail(error))
@@ -65,7 +70,7 @@ export class QueueFeed {
     else {
       this.ready = new Promise((resolve, reject) => {
         const tried = joined.catch((error: MeshError) => (isForeign(error) ? reject(error) : undefined))
-        void waitReady(tried, clock, () => {}).then(resolve)
+        void waitReady(tried, clock, () => (this.#isLate = true)).then(resolve)
       })
     }
   }
@@ -79,7 +84,12 @@ export class QueueFeed {
   }
 
   async #join(): Promise<void> {
-    this.#start = await locateFrom(this.#c.from, (call) => this.#call(call, 0))
+    const { steady, from } = this.#c
+    const created = steady.now()
+    const locate: Locate = (call) => this.#call(call, 0)
+    const age = (): number | undefined => (this.#isLate ? steady.now() - created : undefined)
+    const end = (): Promise<Cursor> => locateEnd(locate, age).then(({ after, run }) => ({ after, run }))
+    this.#start = await (locateFrom(from, locate) ?? end())
     await this.#pull()
   }
 

@@ -5,7 +5,6 @@ import { type MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import type { PublishReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { optionError } from '../../../base/core/option-errors.ts'
-import { matches } from '../../../base/core/topic-pattern.ts'
 import { aborted } from '../../../base/deadline.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
 import type { MessageOptions, PublishResult } from '../../../messaging/types.ts'
@@ -13,27 +12,22 @@ import type { Publication, WayName } from '../../common/publication.ts'
 import { randomId } from '../../common/random-id.ts'
 import type { PublishOptions } from '../../common/types.ts'
 import type { WayContext } from '../../way.ts'
-import { type Stored, type Submission, TopicSubmitter } from './submitter.ts'
+import { type QueuesOf, type Stored, type Submission, TopicSubmitter } from './submitter.ts'
 import type { TopicClient } from './topic-client.ts'
 
-/** Acknowledged subscriptions read the group's log, and so do the queue groups that the leader names. */
-const LIVE_WAYS: readonly WayName[] = ['direct', 'broadcast', 'local', 'queue']
-
-/** Whether an at-least-once queue group without a position wants the publication. */
-export type IsNeeded = (publication: Publication) => boolean
+/** At-least-once subscriptions and queue groups read the group's log. */
+const LIVE_WAYS: readonly WayName[] = ['direct', 'broadcast', 'local']
 
 /** At-most-once subscriptions get the message from its publisher, so that they cost the leader nothing. */
 export class ReplicatedPublisher {
   readonly submitter: TopicSubmitter
   readonly #c: WayContext
   readonly #client: TopicClient
-  readonly #isNeeded: IsNeeded
 
-  constructor(context: WayContext, client: TopicClient, isNeeded: IsNeeded) {
-    this.#isNeeded = isNeeded
+  constructor(context: WayContext, client: TopicClient, queuesOf: QueuesOf) {
     this.#c = context
     this.#client = client
-    this.submitter = new TopicSubmitter(context.clock, client.leader, () => randomId(context.rng))
+    this.submitter = new TopicSubmitter(context.clock, client.leader, () => randomId(context.rng), queuesOf)
   }
 
   publish(message: Message, options: PublishOptions & Pick<MessageOptions, 'id'>): Promise<PublishResult> {
@@ -67,11 +61,11 @@ export class ReplicatedPublisher {
     })
   }
 
-  /** The message is stored, so a failure here fails the call only if a queue group would lose it. */
+  /** The message is stored, so a failure here does not fail the call. */
   #dispatch(
     { id }: Message,
     publication: Publication,
-    { sequence, isDuplicate, queues }: Stored,
+    { sequence, isDuplicate }: Stored,
     options: PublishOptions
   ): PublishResult | Promise<PublishResult> {
     const { publisher, incidents } = this.#c
@@ -80,10 +74,7 @@ export class ReplicatedPublisher {
     const result: PublishResult = { id, topic, path: 'group', sequence, subscribers, peers: [], acknowledged: false }
     if (isDuplicate) return { ...result, duplicate: true }
     publication.ways = LIVE_WAYS
-    if (queues.length > 0)
-      publication.skippedQueues = queues.flatMap(([queue, pattern]) => (matches(pattern, topic) ? queue : []))
-    const undelivered = (error: unknown): PublishResult | Promise<never> => {
-      if (this.#isNeeded(publication)) return Promise.reject(error)
+    const undelivered = (error: unknown): PublishResult => {
       incidents.undelivered('', (error as MeshError).code)
       return result
     }
@@ -100,12 +91,12 @@ export class ReplicatedPublisher {
     const batch = new BatchWriter()
     batch.add(topic, bytes)
     const call = { op: 'replay', session: randomId(this.#c.rng), publisher, queue } as const
-    const { exceptions, queues } = await this.#client.call<PublishReply>(call, {
+    const { exceptions, isRead } = await this.#client.call<PublishReply>(call, {
       body: batch.finish(),
       stallTimeout: DEFAULT_TIMEOUT_MS
     })
     const refusal = exceptions[0]?.[1]
     if (typeof refusal === 'object') throw meshErrorOf(refusal.code, refusal.message)
-    return queues.some(([name]) => name === queue)
+    return isRead === true
   }
 }

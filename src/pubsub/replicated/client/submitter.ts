@@ -5,7 +5,7 @@ import { MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import { OWN_ID } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Call, PublishReply } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Call, PublishReply, QueuePattern } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -15,6 +15,8 @@ import type { Publication } from '../../common/publication.ts'
 
 /** A call is closed at about this size, counted with every message's attributes. */
 const CALL_BYTES = 262_144
+/** A call is also closed at this number of queue groups, which its header lists. */
+const CALL_QUEUES = 64
 const MAX_PENDING_BYTES = 64 * 2 ** 20
 /** The estimated memory of a pending publication, beyond its bytes. */
 const PENDING_OVERHEAD = 256
@@ -25,8 +27,10 @@ export interface Stored {
   readonly sequence: number
   /** Whether an earlier `publish()` had stored it. */
   readonly isDuplicate: boolean
-  readonly queues: PublishReply['queues']
 }
+
+/** The queue groups that want the topic, as far as this node knows. */
+export type QueuesOf = (topic: string) => readonly QueuePattern[]
 
 /** Why a publication waits: the position with this pattern fills the log. */
 interface Refusal {
@@ -53,6 +57,9 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   /** Called with the first sequence number of each stored call. */
   readonly listeners = new Set<(first: number) => void>()
   readonly #newSession: () => number
+  readonly #queuesOf: QueuesOf
+  /** The queue groups of the next call, by pattern and name. */
+  readonly #queues = new Map<string, QueuePattern>()
   readonly #batch = new BatchWriter({ compact: true })
   /** The submissions that wait for room in the log, in order, and their refusals by pattern. */
   readonly #waiting = new Set<Submission>()
@@ -66,8 +73,9 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   #serial = 0
   #pendingBytes = 0
 
-  constructor(clock: Clock, leader: LeaderClient<Call>, newSession: () => number) {
+  constructor(clock: Clock, leader: LeaderClient<Call>, newSession: () => number, queuesOf: QueuesOf) {
     super(clock, leader, 1)
+    this.#queuesOf = queuesOf
     this.#newSession = newSession
   }
 
@@ -82,7 +90,7 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
     this.enqueue(submission)
   }
 
-  /** Also writes the submissions into `#batch`. */
+  /** Also writes the submissions into `#batch`, and their queue groups into `#queues`. */
   protected nextCall(): Submission[] {
     const [batch, maxItems] = [this.#batch, this.#maxItems]
     this.#maxItems = MAX_ITEMS
@@ -91,6 +99,7 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
       const { topic, head, rest, size } = submission.publication
       if (this.#refusalOf(topic)) return true
       if (call.length >= maxItems || (call.length > 0 && batch.length + size > CALL_BYTES)) return false
+      if (topic !== call.at(-1)?.publication.topic && !this.#addQueues(topic)) return false
       batch.add(topic, rest, submission.hasOwnId ? OWN_ID : undefined, head)
       return call.push(submission) > 0
     })
@@ -99,6 +108,14 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
       if (refusal !== undefined) this.#wait(submission, refusal)
     }
     return call
+  }
+
+  /** Returns false if the call is full. */
+  #addQueues(topic: string): boolean {
+    const added = this.#queuesOf(topic).filter((one) => !this.#queues.has(one.join(' ')))
+    if (added.length > 0 && this.#queues.size >= CALL_QUEUES) return false
+    for (const one of added) this.#queues.set(one.join(' '), one)
+    return true
   }
 
   #refusalOf(topic: string): Refusal | undefined {
@@ -124,13 +141,20 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   protected send(taken: readonly Submission[]): Promise<void> {
     const body = this.#batch.finish()
     this.#batch.clear()
-    const call: Call = { op: 'publish', session: (this.#session ??= this.#newSession()), serial: ++this.#serial }
+    const queues = [...this.#queues.values()]
+    this.#queues.clear()
+    const call: Call = {
+      op: 'publish',
+      session: (this.#session ??= this.#newSession()),
+      serial: ++this.#serial,
+      queues
+    }
     return this.repeat(taken, async (_, progress) =>
       this.#settleAll(taken, (await this.leader.attempt(call, body, { progress })) as PublishReply)
     )
   }
 
-  #settleAll(taken: readonly Submission[], { first, exceptions, queues, again = [], later = [] }: PublishReply): void {
+  #settleAll(taken: readonly Submission[], { first, exceptions, again = [], later = [] }: PublishReply): void {
     // They were refused only together with another topic's publications, so they get a call of their own.
     const retried = again.map((index) => taken[index]!).filter(({ gone }) => !gone)
     this.requeue(retried)
@@ -152,7 +176,7 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
       if (typeof outcome !== 'number') this.fail(submission, meshErrorOf(outcome.code, outcome.message))
       else if (this.settle(submission)) {
         if (submission.refusal) this.#movedAt.touch(submission.refusal.pattern, this.answeredAt)
-        submission.stored({ sequence: outcome, isDuplicate: outcomes.has(index), queues })
+        submission.stored({ sequence: outcome, isDuplicate: outcomes.has(index) })
       }
     }
   }

@@ -24,7 +24,7 @@ import { BoundedSet } from '../../../base/core/collections/bounded-map.ts'
 import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
 import { fitsShare } from '../../../base/core/flow/fair-share.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
-import { covers } from '../../../base/core/topic-pattern.ts'
+import { covers, intersects } from '../../../base/core/topic-pattern.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-types.ts'
 import { memberKey } from '../../queue/core/queue-group.ts'
@@ -34,8 +34,9 @@ import { HeldCalls } from './held-calls.ts'
 import { MemberLeases, peerOf } from './member-leases.ts'
 import { groupOf, OWNERS, type Ownership, ownerEntries, ownershipOf, payerOf } from './position-owners.ts'
 import { PositionReports } from './position-reports.ts'
-import { agentOf, lastUseOf, SINCE_KEY, USED_KEY } from './positions.ts'
+import { agentOf, lastUseOf, SINCE_KEY, TABLE_FULL, USED_KEY } from './positions.ts'
 import { absenceSection } from './queue-holds.ts'
+import { isReservation, isTakenOver } from './reservations.ts'
 import { SharedQueue } from './shared-queue.ts'
 import type { Term } from './types.ts'
 
@@ -172,19 +173,18 @@ export class Consumers {
     if (consumer !== undefined && consumer.pattern !== pattern) throw otherPattern(consumer.pattern)
     const { size } = this.#consumers
     const own = (): number => this.#positionsOf(payerOf(ownership?.names, queue ? '' : call.agent, pattern)).length
-    if (consumer === undefined && size >= MAX_CONSUMERS && !fitsShare(MAX_CONSUMERS, size, own())) {
-      const problem = `The control plane already keeps ${MAX_CONSUMERS} subscriptions and queue groups.`
-      const advice = 'Find unused ones with "phoenix positions list", and remove them with "phoenix positions delete".'
-      throw new MeshError('ERR_OVERLOADED', `${problem} ${advice}`)
-    }
+    if (consumer === undefined && size >= MAX_CONSUMERS && !fitsShare(MAX_CONSUMERS, size, own()))
+      throw new MeshError('ERR_OVERLOADED', TABLE_FULL)
     if (consumer !== undefined && consumer.members.size >= MAX_MEMBERS)
       throw new MeshError('ERR_OVERLOADED', `Queue group "${queue}" already has ${MAX_MEMBERS} members.`)
-    // A new pattern joins the caller's group, and takes over the backlog that a wider pattern has for it.
+    // A new pattern joins the caller's group, and takes over the backlog that a wider pattern or a reservation has for it.
     const isNew = consumer === undefined || ownershipOf(consumer).state === 'declared'
     const kin = isNew ? this.#namesakes(queue).filter((other) => this.#term.owners.mayUse(peerOf(member), other)) : []
     if (ownership !== undefined && ownership.state !== 'declared')
       ownership = kin.map(ownershipOf).find(({ state }) => state === 'owned') ?? ownership
-    for (const other of kin) if (covers(other.pattern, pattern)) after = Math.min(after ?? Infinity, finishedOf(other))
+    for (const other of kin)
+      if ((isReservation(other) ? intersects : covers)(other.pattern, pattern))
+        after = Math.min(after ?? Infinity, finishedOf(other))
     // The other members of a group that had none may still be starting.
     const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
     const changes = ownerEntries(ownership)
@@ -454,10 +454,12 @@ export class Consumers {
   }
 
   #expire(consumer: Consumer): void {
-    const { logTime, limits, emit } = this.#term
+    const { state, logTime, limits, emit } = this.#term
     const { key, queue, durable, changedAt } = consumer
-    if (durable || logTime() - changedAt < limits.queue.retention || this.#isNeededByWider(consumer)) return
-    const messages = this.reports.unfinished(consumer).lag
+    const isNeedless = isReservation(consumer) && isTakenOver(state.table, consumer)
+    const isKept = durable || logTime() - changedAt < limits.queue.retention || this.#isNeededByWider(consumer)
+    if (isKept && !isNeedless) return
+    const messages = isNeedless ? 0 : this.reports.unfinished(consumer).lag
     this.#change(key, async () => {
       await this.#detach({ key, member: '' }, false, true)
       if (messages > 0) emit({ kind: 'queue-dropped', queue, reason: 'no-members', messages })

@@ -5,22 +5,24 @@ import type { WireMessage } from '../../../../protocols/envelope/header/wire-mes
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../../protocols/errors.ts'
 import { malformed } from '../../../../protocols/paged-groups/fields.ts'
 import { BatchWriter, readSplitBatch } from '../../../../protocols/publish-subscribe/batch.ts'
-import { MAX_FINGERPRINTS, MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
+import { MAX_CONSUMERS, MAX_FINGERPRINTS, MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
   BatchSection,
   PublishReply,
+  QueuePattern,
   Section,
   TopicSpan
 } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
-import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
-import { validateTopic } from '../../../base/core/topic.ts'
+import { validatePattern, validateTopic } from '../../../base/core/topic.ts'
+import { matches } from '../../../base/core/topic-pattern.ts'
 import { canonicalData } from '../../../delivery/sender/ids/canonical-data.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { agentOf, isForeign, originOf } from '../../../messaging/source.ts'
 import { fairCuts } from '../../core/fair-cuts.ts'
 import { producerKey } from '../core/topic-log.ts'
-import type { Consumer } from '../core/topic-table.ts'
+import { TABLE_FULL } from './positions.ts'
+import { hasPlace, reserve } from './reservations.ts'
 import type { Term } from './types.ts'
 
 interface Offered {
@@ -37,8 +39,12 @@ interface Offered {
   original?: number | undefined
 }
 
-/** `queue` is set for a replayed dead letter. */
-type Origin = Pick<BatchSection, 'publisher' | 'session' | 'serial'> & { readonly queue?: string }
+interface Origin extends Pick<BatchSection, 'publisher' | 'session' | 'serial'> {
+  /** Set for a replayed dead letter. */
+  readonly queue?: string
+  /** The queue groups that the publisher knows for these topics. */
+  readonly queues?: readonly QueuePattern[] | undefined
+}
 
 interface Refusal extends Required<Pick<PublishReply, 'again' | 'later'>> {
   errorOf(index: number): MeshError
@@ -58,7 +64,6 @@ export class Intake {
   readonly #serials = new Map<string, number>()
   /** The author of each fingerprint that this leader has added, oldest first. Inherited ones expire by their age. */
   readonly #authors = new BoundedMap<string, string>(2 * MAX_FINGERPRINTS)
-  #queues = { revision: -1, patterns: new PatternTrie<Consumer[]>() }
 
   constructor(term: Term) {
     this.#term = term
@@ -70,17 +75,23 @@ export class Intake {
     const { log } = this.#term.state.table
     const producer = producerKey(origin.publisher, origin.session)
     const isRepeated = origin.serial === (this.#serials.get(producer) ?? log.producers.get(producer)?.serial)
-    const refused = isRepeated ? undefined : this.#refusal(offered, body.length)
+    const unplaced = this.#unplaced(origin.queues ?? [], offered)
+    const refused = isRepeated ? undefined : (this.#refusal(offered, body.length) ?? this.#noRoomFor(unplaced, offered))
     if (refused !== undefined) await this.#refuse(offered, refused.errorOf)
     // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
     if (refused !== undefined || offered.every((one) => one.refusal !== undefined)) {
       const { again = [], later = [] } = refused ?? {}
-      return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), queues: [], again, later }
+      return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), again, later }
     }
     const section = this.#sectionOf(origin, offered, body)
     this.#serials.set(producer, origin.serial)
     try {
-      await this.#term.commit(section, ...this.#forgotten(), ...alongside())
+      await this.#term.commit(
+        ...(isRepeated ? [] : unplaced.flatMap(reserve)),
+        section,
+        ...this.#forgotten(),
+        ...alongside()
+      )
     } finally {
       if (this.#serials.get(producer) === origin.serial) this.#serials.delete(producer)
       for (const [, fingerprint] of section.fingerprints) this.#proposed.delete(fingerprint)
@@ -88,7 +99,26 @@ export class Intake {
     const { serial, first } = log.producers.get(producer) ?? {}
     if (serial !== origin.serial || first === undefined)
       throw new MeshError('ERR_ABORTED', 'A later call of this publisher has overtaken this one.')
-    return { first, exceptions: this.#exceptions(offered, first), queues: this.#queuesOf(offered, first) }
+    const reply = { first, exceptions: this.#exceptions(offered, first) }
+    return origin.queue === undefined ? reply : { ...reply, isRead: this.#reads(origin.queue, offered, first) }
+  }
+
+  /** The queue groups that need a reservation. A publisher can cause one only with a topic that it may publish to. */
+  #unplaced(queues: readonly QueuePattern[], offered: readonly Offered[]): QueuePattern[] {
+    const missing = queues.filter((one) => !hasPlace(this.#term.state.table, one))
+    if (missing.length === 0) return missing
+    const topics = new Set(offered.flatMap(({ topic, refusal }) => (refusal ? [] : topic)))
+    for (const [, pattern] of missing) validatePattern(pattern)
+    return missing.filter(([, pattern]) => topics.values().some((topic) => matches(pattern, topic)))
+  }
+
+  #noRoomFor(unplaced: readonly QueuePattern[], offered: readonly Offered[]): Refusal | undefined {
+    const [first] = unplaced
+    if (first === undefined || this.#term.state.table.consumers.size + unplaced.length <= MAX_CONSUMERS)
+      return undefined
+    const isWanted = (at: number): boolean => unplaced.some(([, pattern]) => matches(pattern, offered[at]!.topic))
+    const error = new MeshError('ERR_OVERLOADED', `Queue group "${first[0]}" cannot get a position. ${TABLE_FULL}`)
+    return { errorOf: () => error, again: [...offered.keys()].filter((at) => !isWanted(at)), later: [] }
   }
 
   /** A call is refused as a whole, so that a repeat of it cannot be stored with other publications than the first attempt. */
@@ -191,7 +221,7 @@ export class Intake {
     )
   }
 
-  #sectionOf({ queue, ...origin }: Origin, offered: readonly Offered[], body: Uint8Array): BatchSection {
+  #sectionOf({ queue, queues: _, ...origin }: Origin, offered: readonly Offered[], body: Uint8Array): BatchSection {
     const { log } = this.#term.state.table
     const now = this.#term.logTime()
     const spans = new Map<string, TopicSpan>()
@@ -229,18 +259,10 @@ export class Intake {
     return exceptions
   }
 
-  /** The queue groups that will read the batch at `first` from the log. */
-  #queuesOf(offered: readonly Offered[], first: number): PublishReply['queues'] {
-    const { table } = this.#term.state
-    if (this.#queues.revision !== table.revision) {
-      const patterns = new PatternTrie<Consumer[]>()
-      const queues = table.consumers.values().filter(({ queue }) => queue !== '')
-      for (const [pattern, consumers] of Map.groupBy(queues, (one) => one.pattern)) patterns.set(pattern, consumers)
-      this.#queues = { revision: table.revision, patterns }
-    }
-    const topics = new Set(offered.map(({ topic }) => topic))
-    const consumers = new Set([...topics].flatMap((topic) => this.#queues.patterns.match(topic, []).flat()))
-    return [...consumers].filter(({ start }) => start < first).map(({ queue, pattern }) => [queue, pattern])
+  /** Whether a position of the queue group will read the batch at `first`. */
+  #reads(queue: string, offered: readonly Offered[], first: number): boolean {
+    const positions = [...(this.#term.state.table.queues.get(queue) ?? [])]
+    return positions.some((one) => one.start < first && offered.some(({ topic }) => matches(one.pattern, topic)))
   }
 }
 

@@ -5,6 +5,7 @@ import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import { agentOf } from './positions.ts'
+import { isReservation } from './reservations.ts'
 
 /** The entry with a consumer's `Ownership` as JSON. The table stores it without reading it. */
 export const OWNERS = 'owners'
@@ -94,12 +95,12 @@ export class PositionOwners {
 
 /**
  * The positions of a queue name form one group if this is equal, so that no owner takes the publications of another.
- * A position that awaits its owner belongs to no group yet.
+ * A reservation, and a position that awaits its owner, belong to no group.
  */
 export function groupOf(consumer: Consumer): string {
   const { state, names } = ownershipOf(consumer)
   if (state === 'owned') return JSON.stringify(names)
-  return state === 'declared' && consumer.members.size === 0 ? consumer.key : ''
+  return (state === 'declared' && consumer.members.size === 0) || isReservation(consumer) ? consumer.key : ''
 }
 
 export function ownerEntries(ownership: Ownership | undefined): EntryChange[] {

@@ -5,6 +5,7 @@ import type { Consumer } from '../core/topic-table.ts'
 import { UnreadCounter } from '../core/unread-counter.ts'
 import { type MemberLeases, peerOf } from './member-leases.ts'
 import { agentOf, lastUseOf, positionOf } from './positions.ts'
+import { isReservation } from './reservations.ts'
 import type { Term } from './types.ts'
 
 const PAGE_SIZE = 500
@@ -24,7 +25,11 @@ export class PositionReports {
 
   all(): PositionRecord[] {
     const now = this.#term.logTime()
-    return Array.from(this.#term.state.table.consumers.values(), (consumer) => this.#recordOf(consumer, now))
+    return Array.from(this.#positions, (consumer) => this.#recordOf(consumer, now))
+  }
+
+  get #positions(): IteratorObject<Consumer> {
+    return this.#term.state.table.consumers.values().filter((consumer) => !isReservation(consumer))
   }
 
   /** Pages are in the order of the consumers' keys, which every leader has. */
@@ -32,7 +37,7 @@ export class PositionReports {
     const { state, admission, owners, confirm, logTime } = this.#term
     await confirm()
     const { consumers } = state.table
-    const keys = [...consumers.keys().filter((key) => key > after)].sort().values()
+    const keys = [...this.#positions.map(({ key }) => key).filter((key) => key > after)].sort().values()
     const isOwn = (one: Consumer): boolean =>
       admission.allows('subscribe', peer, one.pattern) && owners.mayUse(peer, one)
     const visible = owners.isAdmin(peer) ? keys : keys.filter((key) => isOwn(consumers.get(key)!))

@@ -1,10 +1,12 @@
 /** Reads a consumer's position from the table. A subscription keeps it in an entry, which any client may have written. */
 
 import { ByteReader } from '../../../../protocols/envelope/bytes/bytes.ts'
-import { REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
+import { MAX_CONSUMERS, REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { cursorKey } from '../cursors.ts'
+
+export const TABLE_FULL: string = `The control plane already keeps ${MAX_CONSUMERS} subscriptions and queue groups. Find unused ones with "phoenix positions list", and remove them with "phoenix positions delete".`
 
 /** The entry in which the leader notes that a subscription's holder is alive. A crash leaves `changedAt` as it is. */
 export const USED_KEY = 'used'

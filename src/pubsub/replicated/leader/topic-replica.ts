@@ -170,7 +170,10 @@ class Leadership implements Leader<Call> {
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated topics has too many uncommitted changes.')
     switch (call.op) {
       case 'publish':
-        return this.#intake.publish({ publisher: peer, session: call.session, serial: call.serial }, body)
+        return this.#intake.publish(
+          { publisher: peer, session: call.session, serial: call.serial, queues: call.queues },
+          body
+        )
       case 'replay':
         if (!this.#term.isMember(peer))
           throw new MeshError('ERR_FORBIDDEN', `${peer} is not a member of the control plane.`)

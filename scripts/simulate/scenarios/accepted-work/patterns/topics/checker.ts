@@ -65,7 +65,10 @@ export class Checker {
     if (!plan.isLasting) return false
     if (earlier.hasFailed || (finishedAt === undefined && !session.isOpen)) return true
     // A member that wakes still has the publications that were moved to another one.
-    if (program.excuse('unheard-progress', plan.isShared && on.sleptBetween(publication.calledAt, at))) return true
+    // If a stopping publisher has handed them over, the member cannot return them, and may also be the first to start.
+    const sleepers = plan.isGroup && publication.by.stoppingAt <= at ? [on, session.process] : [on]
+    const hasSlept = sleepers.some((one) => one.sleptBetween(publication.calledAt, at))
+    if (program.excuse('unheard-progress', plan.isShared && hasSlept)) return true
     // These processes have to learn that the publication is finished, and to store that.
     const keepers = new Set([session.process])
     if (plan.isGroup && publication.mode !== 'replicated')
