@@ -140,7 +140,7 @@ export class QueueDispatcher implements WaySender<string> {
     this.#losses = new QueueLosses(self, members, (peer, notice) =>
       peer === self ? local.notify(notice) : sendMissed(peer, notice)
     )
-    this.#witness = new BacklogWitness(context, members, (notice) => this.lost(notice, 'elsewhere'))
+    this.#witness = new BacklogWitness(context, members, (notice) => this.lostElsewhere(notice))
   }
 
   /** Continues the groups that an earlier process has stored. They wait for their members as after a deployment. */
@@ -202,9 +202,14 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
-  lost(notice: Missed, where: 'here' | 'elsewhere' = 'here'): void {
-    if (where === 'here' && notice.reason === 'closed') this.#lostByClosing += notice.messages
-    this.#losses.add(notice, this.#c.clock.monotonic())
+  lost(notice: Missed): void {
+    if (notice.reason === 'closed') this.#lostByClosing += notice.messages
+    this.lostElsewhere(notice)
+  }
+
+  /** Like `lost`, for a loss that this node has not caused. `from` is the peer that has passed the notice on. */
+  lostElsewhere(notice: Missed, from?: string): void {
+    this.#losses.add(notice, this.#c.clock.monotonic(), from)
     this.#checkedLosses = -1
     const queue = this.#queues.get(notice.queue)
     if (queue !== undefined) this.#touch(queue)

@@ -12,6 +12,8 @@ export type MembersOf = (queue: string, topic: string) => QueueMember[]
 interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
   messages: number
   readonly topics: Set<string>
+  /** The peer that has passed it on, because its own members could not take it. */
+  from?: string | undefined
   /** Monotonic ms of the latest loss. */
   at: number
 }
@@ -25,6 +27,7 @@ export class QueueLosses {
   readonly #members: MembersOf
   readonly #send: SendMissed
   readonly #losses = new BoundedMap<string, Loss>(MAX_TRACKED_PEERS)
+  #turn = 0
 
   constructor(self: string, members: MembersOf, send: SendMissed) {
     this.#self = self
@@ -32,12 +35,13 @@ export class QueueLosses {
     this.#send = send
   }
 
-  add({ queue, publisher, reason, messages, topics }: Missed, now: number): void {
+  add({ queue, publisher, reason, messages, topics }: Missed, now: number, from?: string): void {
     const key = `${reason} ${publisher} ${queue}`
-    const loss = this.#losses.get(key) ?? { queue, publisher, reason, messages: 0, topics: new Set(), at: now }
+    const loss: Loss = this.#losses.get(key) ?? { queue, publisher, reason, messages: 0, topics: new Set(), at: now }
     this.#losses.set(key, loss)
     loss.messages = Math.min(loss.messages + messages, Number.MAX_SAFE_INTEGER)
     loss.at = now
+    loss.from = from
     for (const topic of topics) if (loss.topics.size < MAX_MISSED_TOPICS) loss.topics.add(topic)
   }
 
@@ -46,8 +50,10 @@ export class QueueLosses {
     for (const [key, loss] of this.#losses) {
       const matching = [...loss.topics].flatMap((topic) => this.#members(loss.queue, topic))
       const peers = matching.filter(({ delivery }) => delivery === 'at-least-once').map(({ peer }) => peer)
-      // A local member comes first, or two nodes with members would pass the notice back and forth.
-      const candidates = new Set([...peers.filter((peer) => peer === this.#self), ...peers, ...heirs])
+      const others = peers.filter((peer) => peer !== loss.from)
+      // The members on a stopping node pass a notice on. Taking turns keeps it from circling among such nodes.
+      others.push(...others.splice(0, this.#turn++ % others.length))
+      const candidates = new Set([...peers.filter((peer) => peer === this.#self), ...others, ...heirs])
       const { queue, publisher, reason, messages } = loss
       const notice = { queue, publisher, reason, messages, topics: [...loss.topics] }
       if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => this.#send(peer, notice)))

@@ -125,7 +125,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
   }
 
   missed(peer: string, notice: Missed): void {
-    this.dispatcher.lost({ ...notice, publisher: notice.publisher || peer }, 'elsewhere')
+    this.dispatcher.lostElsewhere({ ...notice, publisher: notice.publisher || peer }, peer)
   }
 
   /** Gives a dead letter to this group only. Resolves once a member has processed it. */
