@@ -150,28 +150,57 @@ export function readBatch(batch: Uint8Array, visit: Visit, heads?: HeadTable): v
 
 /** Like `readBatch`, but copies no head. */
 export function readSplitBatch(batch: Uint8Array, visit: VisitSplit, heads: HeadTable = []): void {
-  const { buffer, byteOffset, length } = batch
-  const reader = new ByteReader(new Uint8Array(buffer, byteOffset, length))
-  const compact = isCompact(batch)
-  let unspent = compact ? readStart(reader, heads) : 0
-  let topic = ''
-  while (!reader.done) {
+  const { buffer, byteOffset } = batch
+  // The constructor takes half the time of `subarray`.
+  for (const reader = new BatchReader(batch, heads); reader.next(); )
+    visit(reader.topic, new Uint8Array(buffer, byteOffset + reader.start, reader.size), reader.stamp, reader.head)
+}
+
+/** Moves through a batch without a view of each message. See `readBatch`. */
+export class BatchReader {
+  /** These describe the current message. It has `size` bytes at `start` in the batch, which follow its `head`. */
+  topic = ''
+  stamp: Uint8Array = NO_STAMP
+  head: Head | undefined = undefined
+  start = 0
+  size = 0
+  readonly #batch: Uint8Array
+  readonly #reader: ByteReader
+  /** Undefined for a plain batch. */
+  readonly #heads: HeadTable | undefined
+  /** What is left of the declared expansion. */
+  #unspent: number
+
+  constructor(batch: Uint8Array, heads: HeadTable = []) {
+    this.#batch = new Uint8Array(batch.buffer, batch.byteOffset, batch.length)
+    this.#reader = new ByteReader(this.#batch)
+    this.#heads = isCompact(batch) ? heads : undefined
+    this.#unspent = isCompact(batch) ? readStart(this.#reader, heads) : 0
+  }
+
+  /** Returns false at the end. Throws `ERR_MALFORMED`. */
+  next(): boolean {
+    const reader = this.#reader
+    const batch = this.#batch
+    if (reader.done) {
+      if (this.#unspent > 0) throw malformed('a batch expands by less than it declares')
+      return false
+    }
     if (batch[reader.position] === 0) reader.skip(1)
-    else topic = reader.text(MAX_TOPIC_BYTES) || topic
-    if (topic === '') throw malformed('a message without a topic')
-    const stamp = readStamp(reader, batch)
-    const reference = compact ? reader.number(HEAD_SLOTS) : 0
-    const head = reference === 0 ? undefined : heads[reference - 1]
+    else this.topic = reader.text(MAX_TOPIC_BYTES) || this.topic
+    if (this.topic === '') throw malformed('a message without a topic')
+    this.stamp = readStamp(reader, batch)
+    const reference = this.#heads === undefined ? 0 : reader.number(HEAD_SLOTS)
+    const head = (this.head = reference === 0 ? undefined : this.#heads![reference - 1])
     if (reference !== 0) {
       if (head === undefined) throw malformed(`slot ${reference - 1} holds no head`)
-      unspent -= head.bytes.length
-      if (unspent < 0) throw malformed('a batch expands by more than it declares')
+      this.#unspent -= head.bytes.length
+      if (this.#unspent < 0) throw malformed('a batch expands by more than it declares')
     }
-    const size = reader.number(length)
-    // The constructor takes half the time of `subarray`.
-    visit(topic, new Uint8Array(buffer, byteOffset + reader.skip(size), size), stamp, head)
+    this.size = reader.number(batch.length)
+    this.start = reader.skip(this.size)
+    return true
   }
-  if (unspent > 0) throw malformed('a batch expands by less than it declares')
 }
 
 /** Stores the definitions of a compact batch, and returns its declared expansion. */

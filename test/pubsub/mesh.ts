@@ -20,6 +20,7 @@ export const codec: MessageCodec = {
 
 const ALLOW_ALL: TopicAuthorizer = {
   mayDeliver: () => true,
+  isOpen: () => false,
   mayDeliverCommitted: () => true,
   awaitsRole: () => false,
   reads: () => true,

@@ -7,6 +7,8 @@ const CHUNK_BYTES = 16_384
 export const MAX_POOLED_BYTES = CHUNK_BYTES >> 2
 /** Below this many bytes, a loop is faster than `subarray` and `set`. */
 const SHORT = 96
+/** Copying this many bytes in vain is faster than `subarray`. */
+const MAX_SKIPPED = 32
 
 const slab = new Slab(CHUNK_BYTES)
 
@@ -14,8 +16,14 @@ const slab = new Slab(CHUNK_BYTES)
 export function copyFrom(source: Uint8Array, start: number): Uint8Array {
   const length = source.length - start
   if (length > MAX_POOLED_BYTES) return new Uint8Array(source.subarray(start))
+  if (length >= SHORT && start <= MAX_SKIPPED) {
+    const padding = -start & 7
+    const at = slab.reserve(padding + source.length) + padding
+    slab.buffer.set(source, at)
+    return slab.commit(at + source.length, padding + start)
+  }
   const copy = slab.commit(slab.reserve(length) + length)
   if (length < SHORT) for (let i = 0; i < length; i++) copy[i] = source[start + i]!
-  else copy.set(start === 0 ? source : source.subarray(start))
+  else copy.set(source.subarray(start))
   return copy
 }

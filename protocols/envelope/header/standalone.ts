@@ -99,7 +99,7 @@ export class StandaloneDecoder {
 
   /** Returns the error if the message's data fails the check. A malformed header is left for `decode` to report. */
   refusal(bytes: Uint8Array, limit: DecodeLimit, head?: Head): MeshError | undefined {
-    if (!mayExceed(bytes.length, limit) && isUncompressed(head === undefined ? bytes[0]! : head.flags)) return undefined
+    if (isWithin(bytes.length, head === undefined ? bytes[0]! : head.flags, limit)) return undefined
     let message: WireMessage | undefined
     try {
       message = this.decode(bytes, head)
@@ -112,7 +112,10 @@ export class StandaloneDecoder {
   }
 }
 
-/** The formats that the flags can name are not compressed, and have no compression of their own. */
-function isUncompressed(flags: number): boolean {
-  return ((flags >> FORMAT_SHIFT) & FORMAT_MASK) !== 0
+/**
+ * Whether a message with these flags and at most this length cannot exceed the limit. The formats that the flags can name
+ * are not compressed, and have no compression of their own.
+ */
+export function isWithin(length: number, flags: number, limit: DecodeLimit): boolean {
+  return !mayExceed(length, limit) && ((flags >> FORMAT_SHIFT) & FORMAT_MASK) !== 0
 }

@@ -38,6 +38,7 @@ export function topicAuthorizer(
   }
   return {
     mayDeliver,
+    isOpen: () => authority.open,
     mayDeliverCommitted: (publisher, topic, bytes, head) => mayDeliver(publisher, topic, bytes, head, true),
     awaitsRole: (publisher, source) => !authority.open && authority.roles?.fetchRole(publisher, source) !== undefined,
     reads: (peer, pattern) => authority.refusalOfHost('subscribe', peer, pattern) === undefined,

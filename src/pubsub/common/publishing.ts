@@ -2,7 +2,12 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { Head } from '../../../protocols/envelope/header/head.ts'
-import { encodeSplit, encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/header/standalone.ts'
+import {
+  encodeSplit,
+  encodeStandalone,
+  isWithin,
+  StandaloneDecoder
+} from '../../../protocols/envelope/header/standalone.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { Message, TraceContext } from '../../../protocols/envelope/message/message.ts'
 import { characteristicsOf } from '../../../protocols/envelope/message/taxonomy.ts'
@@ -60,6 +65,7 @@ export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedB
       // `decode` rejects another node's source before it reads the data.
       return refusal && isOf(publisher, decoder.decode(bytes, head).attributes) ? refusal : undefined
     },
+    isWithinLimit: (length, { flags }) => isWithin(length, flags, limits),
     decode: (bytes, publisher, head, owned) => {
       const message = header(bytes, publisher, head)
       // A protected message needs its original bytes for verification.

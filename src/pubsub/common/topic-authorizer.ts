@@ -5,6 +5,8 @@ import type { MeshError } from '../../../protocols/errors.ts'
 export interface TopicAuthorizer {
   /** Whether the publication may be delivered locally. Reports a refusal. With a `head`, `bytes` follow it. */
   mayDeliver(publisher: string, topic: string, bytes: Uint8Array, head?: Head): boolean
+  /** Whether `mayDeliver` is true for every publication. */
+  isOpen(): boolean
   /** Like `mayDeliver`, for a publication that voters or a queue group have accepted. They judged its role. */
   mayDeliverCommitted(publisher: string, topic: string, bytes: Uint8Array, head?: Head): boolean
   /** Whether the publisher's role is being fetched. Starts to fetch a missing one from `source`. */

@@ -43,6 +43,8 @@ export interface MessageCodec {
   header(bytes: Uint8Array, publisher: string, head?: Head): Message
   /** Returns the error if the data of another node's publication exceeds `limits.decodedBytes`. */
   refusal(bytes: Uint8Array, publisher: string, head?: Head): MeshError | undefined
+  /** Whether no message with this head and at most this length has a `refusal`. */
+  isWithinLimit(length: number, head: Head): boolean
 }
 
 export interface PubSubComponents {

@@ -37,6 +37,8 @@ export class Push implements WaySender<PushRoute> {
   #causalNumber = 0
   /** The route of the last span, whose links have been asked. */
   #route: PushRoute | undefined
+  /** Its cursors that are not live. A change of their state flushes the batch first. */
+  #lagging: readonly Cursor[] = []
   /** The version of the causal history after the last stamp of that span. */
   #runVersion: number | undefined
 
@@ -116,6 +118,7 @@ export class Push implements WaySender<PushRoute> {
     }
     this.#senders = senders
     this.#route = route
+    this.#lagging = [...route.bySender.values()].flatMap((cursors) => cursors.filter((one) => !isLive(one)))
   }
 
   #append(route: PushRoute, publication: Publication, stamp: Uint8Array | undefined): void {
@@ -123,8 +126,7 @@ export class Push implements WaySender<PushRoute> {
     publication.remote += route.subscribers
     if (publication.path === 'local' && route.subscribers > 0) publication.path = 'direct'
     if (this.#senders.length > 0) this.#writer.add(route, sequence, this.#cursors.log.time, topic, rest, head, stamp)
-    for (const [sender, cursors] of route.bySender)
-      for (const cursor of cursors) if (cursor.state !== 'live') sender.missed(cursor)
+    for (const cursor of this.#lagging) this.#cursors.senderOf(cursor).missed(cursor)
   }
 
   beginRun(route: PushRoute, _publication: Publication, version: number): void {

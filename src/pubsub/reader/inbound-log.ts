@@ -2,9 +2,8 @@
 
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { DeliveryPath, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
-import type { Head } from '../../../protocols/envelope/header/head.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { isSameStamp, readSplitBatch } from '../../../protocols/publish-subscribe/batch.ts'
+import { BatchReader, isSameStamp } from '../../../protocols/publish-subscribe/batch.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import {
   type CursorAck,
@@ -21,6 +20,7 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import type { OrderedMessage } from '../../causality/ordered-message.ts'
 import type { Link } from '../../links/types.ts'
 import { STORED } from '../subscription/backlog.ts'
+import { EntryBlock } from '../subscription/entry-block.ts'
 import type { RunCopier } from '../subscription/run-copier.ts'
 import type { WayContext } from '../way.ts'
 import type { LogFeed, Source } from './log-feed.ts'
@@ -46,19 +46,14 @@ const MAX_ANSWERS = 1_024
 class Run implements Step, OrderedMessage {
   readonly published = true
   isReleased = true
-  readonly messages: Uint8Array[] = []
-  readonly heads: (Head | undefined)[] = []
-  bytes = 0
+  readonly blocks: EntryBlock[] = []
+  length = 0
   readonly apply: () => void
   readonly #released: () => void
 
   constructor(apply: (run: Run) => void, released: () => void) {
     this.apply = () => apply(this)
     this.#released = released
-  }
-
-  get length(): number {
-    return this.messages.length
   }
 
   deliver(): void {
@@ -113,34 +108,36 @@ export class InboundLog {
     this.#received = serial
     let [index, offset] = [0, 0]
     let run: Run | undefined
+    let block: EntryBlock | undefined
     let stamp: Uint8Array | undefined
     let topic = ''
-    let audience: object | undefined
+    let audience: object
+    const copy = (bytes: Uint8Array): Uint8Array => copier.copy(bytes, audience)
     const endRun = (): void => {
-      if (run !== undefined) this.#submit(run, topic, stamp!)
-      run = undefined
+      if (run === undefined) return
+      for (const one of run.blocks) one.detach(copy)
+      this.#submit(run, topic, stamp!)
+      run = block = undefined
     }
-    const visit = (name: string, bytes: Uint8Array, own: Uint8Array, head: Head | undefined): void => {
+    for (const reader = new BatchReader(batch, compactFrames.admit(link, batch)); reader.next(); ) {
+      const { topic: name, stamp: own, head, start, size } = reader
       const span = spans[index]
       const continues = offset > 0 && (isSameStamp(own) || own.length + stamp!.length === 0)
       if (span === undefined || (offset > 0 ? name !== topic : isSameStamp(own))) throw malformed()
       if (!continues) {
         endRun()
-        const start = offset
         topic = name
         stamp = own
-        run = new Run((one) => this.#apply(link, header, span, start, name, one, backlogSince), this.#applyReleased)
-        const feed = span.cursors.length === 1 ? feeds.get(span.cursors[0]![0]) : undefined
-        // A filter may keep one message of a run, which would keep its whole chunk alive.
-        const isSelective = span.cursors.some(([id]) => feeds.get(id)?.subscription.selective)
-        audience = isSelective ? undefined : (feed ?? span)
+        run = this.#run(link, header, span, offset, topic, backlogSince)
+        audience = (span.cursors.length === 1 ? feeds.get(span.cursors[0]![0]) : undefined) ?? span
       }
-      run!.messages.push(audience === undefined ? bytes.slice() : copier.copy(bytes, audience, head))
-      run!.heads.push(head)
-      run!.bytes += bytes.length + (head?.bytes.length ?? 0)
-      if (++offset === span.count) [index, offset] = [index + 1, 0]
+      if (!block?.fits(head, start + size)) run!.blocks.push((block = new EntryBlock(batch, head)))
+      block.add(start, size)
+      run!.length++
+      if (++offset < span.count) continue
+      index++
+      offset = 0
     }
-    readSplitBatch(batch, visit, compactFrames.admit(link, batch))
     if (index < spans.length) throw malformed()
     endRun()
     this.#push(() => {
@@ -148,6 +145,10 @@ export class InboundLog {
       this.#schedule()
     })
     this.#schedule()
+  }
+
+  #run(link: Link, header: LogHeader, span: Span, offset: number, topic: string, since: number): Run {
+    return new Run((run) => this.#apply(link, header, span, offset, topic, run, since), this.#applyReleased)
   }
 
   #headerOf(link: Link, { header: own, spans }: Entries): LogHeader {
@@ -172,7 +173,8 @@ export class InboundLog {
     run.isReleased = false
     this.#steps.push(run)
     const source = { kind, way: DeliveryPath.reliable, topic, producer: this.publisher, timestamp: undefined }
-    order.arrivePublication(stamp, source, run, run.bytes)
+    const bytes = run.blocks.reduce((sum, one) => sum + one.bytes, 0)
+    order.arrivePublication(stamp, source, run, bytes)
   }
 
   notices(link: Link | undefined, { header, notices }: CursorNotices): void {
@@ -219,10 +221,9 @@ export class InboundLog {
   /** `offset` is the run's place in its span. */
   #apply(link: Link, header: LogHeader, span: Span, offset: number, topic: string, run: Run, since: number): void {
     const { publisher } = this
-    const { admission, stats } = this.#c
-    const { messages, heads } = run
+    const { stats } = this.#c
     const first = span.first + offset
-    let allowed: boolean[] | undefined
+    let allowed: (boolean[] | undefined)[] | undefined
     for (const [id, distance] of span.cursors) {
       const feed = this.#feed(id)
       if (feed === undefined || !matches(feed.subscription.pattern, topic)) continue
@@ -230,11 +231,23 @@ export class InboundLog {
       if (source === undefined) continue
       this.answer(source)
       if (!feed.admits(source, link)) continue
-      allowed ??= messages.map((bytes, i) => admission.mayDeliver(publisher, topic, bytes, heads[i]))
-      for (let i = 0; i < messages.length; i++)
-        feed.entry(source, first + i, span.time, topic, messages[i]!, heads[i], since, allowed[i]!)
-      stats.delivered += messages.length
+      allowed ??= run.blocks.map((block) => this.#allowed(topic, block))
+      let sequence = first
+      for (const [i, block] of run.blocks.entries()) {
+        feed.entries(source, sequence, span.time, topic, block, since, allowed[i])
+        sequence += block.length
+      }
+      stats.delivered += run.length
     }
+  }
+
+  /** Which entries the access rules allow. Undefined if they allow all. */
+  #allowed(topic: string, block: EntryBlock): boolean[] | undefined {
+    const { admission } = this.#c
+    const { length, head } = block
+    if (admission.isOpen()) return undefined
+    const allowed = Array.from({ length }, (_, i) => admission.mayDeliver(this.publisher, topic, block.at(i), head))
+    return allowed.includes(false) ? allowed : undefined
   }
 
   /** By the end of the event-loop iteration, a fast reader has emptied its queue and need not pause. */

@@ -12,6 +12,7 @@ import type { LogOffset, LogProgress } from '../common/types.ts'
 import { runOf } from '../log/core/log-history.ts'
 import { type LogStart, startsAtCreation } from '../log/log-start.ts'
 import { STORED } from '../subscription/backlog.ts'
+import type { EntryBlock } from '../subscription/entry-block.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { WayContext } from '../way.ts'
 import { CursorExpiry } from './core/cursor-expiry.ts'
@@ -228,6 +229,29 @@ export class LogFeed {
   /** Whether a subscription that is closing still reads the source's backlog, which no successor would get. */
   #finishes(source: Source): boolean {
     return this.#positions === undefined && source.isBehind && this.subscription.finishesBacklog
+  }
+
+  /** Like `entry` for each entry of the block. `allowed` is undefined if the access rules refuse none. */
+  entries(
+    source: Source,
+    first: number,
+    time: number,
+    topic: string,
+    block: EntryBlock,
+    backlogSince: number,
+    allowed: readonly boolean[] | undefined
+  ): void {
+    const { subscription } = this
+    if (!this.keepsPositions && !allowed && subscription.offerBlock(source, first, topic, block, backlogSince)) {
+      if (source.stake === 'unmatched') source.stake = 'matched'
+      source.receive(first + block.length - 1, undefined, block.length)
+      return
+    }
+    for (let i = 0; i < block.length; i++) {
+      // A filter may keep one entry, which would keep its whole block alive.
+      const bytes = subscription.selective ? block.at(i).slice() : block.at(i)
+      this.entry(source, first + i, time, topic, bytes, block.head, backlogSince, allowed?.[i] ?? true)
+    }
   }
 
   /** `isAllowed` is false if the access rules refuse the entry. */

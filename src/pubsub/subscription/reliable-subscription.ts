@@ -19,6 +19,7 @@ import { type BacklogIterator, STORED } from './backlog.ts'
 import { type Lease, LeaseQueue } from './core/lease-queue.ts'
 import { PostponedQueue } from './core/postponed-queue.ts'
 import { RetrySchedule } from './core/retry-schedule.ts'
+import type { EntryBlock } from './entry-block.ts'
 import type { EntrySource, Feed, Settling } from './feed.ts'
 import type { Failure, HandlerLoop } from './handler-loop.ts'
 import type { MessageFilterComponents } from './message-filter.ts'
@@ -116,6 +117,8 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
   #working = 0
   /** When a loop last asked for a message, in monotonic ms. */
   #askedAt: number
+  /** A loop has asked in this event-loop iteration. */
+  #isAsking = false
   /** The last loop has ended, and no other has begun. */
   #isLeft = false
   #idleTimer: Timer | undefined
@@ -165,7 +168,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
   }
 
   #hasAskedWithin(ms: number): boolean {
-    return !this.#isLeft && this.#components.clock.monotonic() - this.#askedAt < ms
+    return !this.#isLeft && (this.#isAsking || this.#components.clock.monotonic() - this.#askedAt < ms)
   }
 
   /** Whether it is closing, and takes no new publications. */
@@ -189,10 +192,38 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
   ): boolean {
     if (this.isClosed) return false
     this.counts.received++
+    const item = this.#entry(source, sequence, topic, bytes, head, offset, backlogSince)
+    return this.filter.refuses(item) ? this.#unreadable(item) : this.#receive(item)
+  }
+
+  /** Like `offerEntry` for each entry of a block, which have no offsets. Returns false if they must be offered one by one. */
+  offerBlock(source: EntrySource, first: number, topic: string, block: EntryBlock, backlogSince: number): boolean {
+    const { head, length, bytes } = block
+    if (this.isClosed || this.selective || !head || !this.#components.codec.isWithinLimit(block.largest, head))
+      return false
+    this.counts.received += length
+    const leaseOf = (index: number, serial: number): Lease<Item> => {
+      const rest = block.at(index)
+      const item = this.#entry(source, first + index, topic, rest, head, undefined, backlogSince)
+      return { item, bytes: joinedLength(head, rest), serial, attempts: 0 }
+    }
+    this.#queue.pushSeries({ length, bytes, leaseOf })
+    this.#queued()
+    return true
+  }
+
+  #entry(
+    source: EntrySource,
+    sequence: number,
+    topic: string,
+    bytes: Uint8Array,
+    head: Head | undefined,
+    offset: LogOffset | undefined,
+    backlogSince: number
+  ): Item & QueuedPublication {
     const { publisher } = source
     const feed = this.feed!.source
-    const item = { publisher, topic, bytes, head, owned: false, offset, backlogSince, feed, source, sequence }
-    return this.filter.refuses(item) ? this.#unreadable(item) : this.#receive(item)
+    return { publisher, topic, bytes, head, owned: false, offset, backlogSince, feed, source, sequence }
   }
 
   /** Queues a gap notice in place of an unreadable message. Returns whether the notice will settle its offset. */
@@ -208,12 +239,15 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
   #receive(item: Item & QueuedPublication): boolean {
     if (this.filter.admit(item) === false) return this.#unreadable(item)
     this.#queue.push(item, joinedLength(item.head, item.bytes))
-    if (this.waiting.length > 0) this.#serve()
-    if (this.#queue.pressed && !this.#wasFull) {
-      this.#wasFull = true
-      if (this.policy === undefined) this.#watchIdle()
-    }
+    this.#queued()
     return true
+  }
+
+  #queued(): void {
+    if (this.waiting.length > 0) this.#serve()
+    if (!this.#queue.pressed || this.#wasFull) return
+    this.#wasFull = true
+    if (this.policy === undefined) this.#watchIdle()
   }
 
   /** Tells the feed when the loops have left a full queue unread for too long. */
@@ -306,7 +340,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
       else {
         loop.held = lease
         this.#working++
-        if (this.policy === undefined) this.#askedAt = this.#components.clock.monotonic()
+        if (this.policy === undefined && !this.#isAsking) this.#asked()
         if (item.offset !== undefined && this.#hasPosition(item)) this.position = item.offset
         if (attempts > 1) this.counts.redelivered++
         else this.counts.delivered++
@@ -314,6 +348,16 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
       if (next !== undefined) return next
     }
     return undefined
+  }
+
+  /** Reading the clock would take a tenth of a message's time, so a burst reads it once, at its end. */
+  #asked(): void {
+    const { clock } = this.#components
+    this.#isAsking = true
+    clock.endOfIteration(() => {
+      this.#isAsking = false
+      this.#askedAt = clock.monotonic()
+    })
   }
 
   #hasPosition({ feed }: Item): boolean {

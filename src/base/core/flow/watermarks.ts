@@ -40,8 +40,8 @@ export class Watermarks {
     return this.messages === 0 || (this.messages < maxQueue.messages && this.bytes + bytes <= maxQueue.bytes)
   }
 
-  add(bytes: number): void {
-    this.messages++
+  add(bytes: number, messages = 1): void {
+    this.messages += messages
     this.bytes += bytes
     if (this.messages >= this.#limits.highWatermark || this.bytes >= this.#highBytes) this.pressed = true
   }

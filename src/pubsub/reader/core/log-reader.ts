@@ -125,10 +125,13 @@ export class LogReader {
     this.isEnding = isEnding
   }
 
-  /** Records an entry or a gap. Returns false if a previous holder of the position has finished it. */
-  receive(sequence: number, run: number | undefined): boolean {
+  /**
+   * Records an entry or a gap. Returns false if a previous holder of the position has finished it.
+   * A reader without a position may record the last of `count` entries.
+   */
+  receive(sequence: number, run: number | undefined, count = 1): boolean {
     this.received = sequence
-    if (this.backlog > 0) this.backlog--
+    this.backlog = Math.max(0, this.backlog - count)
     if (this.#cursor === undefined) return true
     this.#cursor.delivered(sequence, run)
     return !this.#finished!.has(sequence)

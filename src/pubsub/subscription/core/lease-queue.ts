@@ -11,13 +11,28 @@ export interface Lease<T> {
   attempts: number
 }
 
+/** Items that are built only when they are leased, so that a long queue does not burden the garbage collector. */
+export interface Series<T> {
+  readonly length: number
+  /** The sum of the items' sizes. */
+  readonly bytes: number
+  leaseOf(index: number, serial: number): Lease<T>
+}
+
+/** A series in the queue. The items before `next` have been leased. */
+interface OpenSeries<T> {
+  readonly series: Series<T>
+  readonly serial: number
+  next: number
+}
+
 /**
  * Queue whose items use capacity until they are acknowledged. A returned item is redelivered before any later one. The
  * queue never drops items, so its source must pause while `pressed` is true.
  */
 export class LeaseQueue<T> {
   readonly #marks: Watermarks
-  #waiting: Lease<T>[] = []
+  #waiting: (Lease<T> | OpenSeries<T>)[] = []
   #head = 0
   /** Sorted by serial. */
   #returned: Lease<T>[] = []
@@ -47,8 +62,11 @@ export class LeaseQueue<T> {
   }
 
   /** The items that are not leased. */
-  unleased(): T[] {
-    return [...this.#returned, ...this.#waiting.slice(this.#head)].map(({ item }) => item)
+  *unleased(): Iterable<T> {
+    for (const one of [...this.#returned, ...this.#waiting.slice(this.#head)]) {
+      if ('item' in one) yield one.item
+      else for (let i = one.next; i < one.series.length; i++) yield one.series.leaseOf(i, 0).item
+    }
   }
 
   push(item: T, bytes: number): void {
@@ -56,15 +74,23 @@ export class LeaseQueue<T> {
     this.#marks.add(bytes)
   }
 
+  pushSeries(series: Series<T>): void {
+    this.#waiting.push({ series, serial: this.#serial + 1, next: 0 })
+    this.#serial += series.length
+    this.#marks.add(series.bytes, series.length)
+  }
+
   lease(): Lease<T> | undefined {
-    const lease = this.#returned.shift() ?? this.#first()
+    const lease = this.#returned.length > 0 ? this.#returned.shift() : this.#first()
     if (lease !== undefined) lease.attempts++
     return lease
   }
 
   #first(): Lease<T> | undefined {
-    const lease = this.#waiting[this.#head]
-    if (lease === undefined) return undefined
+    const first = this.#waiting[this.#head]
+    if (first === undefined) return undefined
+    const lease = 'item' in first ? first : first.series.leaseOf(first.next, first.serial + first.next++)
+    if ('series' in first && first.next < first.series.length) return lease
     this.#head++
     // Compacting only when half is consumed keeps the amortised cost constant.
     if (this.#head * 2 >= this.#waiting.length) {

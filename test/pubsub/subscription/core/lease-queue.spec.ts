@@ -15,6 +15,26 @@ describe('a lease queue', () => {
     assert.deepEqual([queue.length, queue.bytes, queue.pressed], [1, 10, false])
   })
 
+  it('builds the items of a series when they are leased, and keeps them in order', () => {
+    const queue = new LeaseQueue<string>(limits)
+    const built: string[] = []
+    const leaseOf = (index: number, serial: number) => {
+      built.push('bcd'[index]!)
+      return { item: built.at(-1)!, bytes: 10, serial, attempts: 0 }
+    }
+    queue.push('a', 1)
+    queue.pushSeries({ length: 3, bytes: 30, leaseOf })
+    queue.push('e', 1)
+    assert.deepEqual([queue.length, queue.bytes, queue.pressed], [5, 32, true])
+    const [a, b, c] = [queue.lease()!, queue.lease()!, queue.lease()!]
+    assert.deepEqual(built, ['b', 'c'])
+    for (const lease of [c, a]) queue.giveBack(lease)
+    queue.acknowledge(b)
+    assert.deepEqual([...queue.unleased(), queue.bytes], ['a', 'c', 'd', 'e', 22])
+    const rest = Array.from({ length: 5 }, () => queue.lease()?.item)
+    assert.deepEqual(rest, ['a', 'c', 'd', 'e', undefined])
+  })
+
   it('redelivers returned items first and in order', () => {
     const queue = new LeaseQueue<string>(limits)
     for (const item of ['a', 'b', 'c']) queue.push(item, 1)
