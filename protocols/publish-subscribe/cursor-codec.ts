@@ -43,8 +43,8 @@ const NOTICES = b.struct({ header: LOG_HEADER, notices: b.list(NOTICE) })
 export type CursorNotices = Readonly<b.Infer<typeof NOTICES>>
 export const { encode: encodeNotices, decode: decodeNotices } = b.codecOf(NOTICES)
 
-/** The newest entry that may match a subscription, and how many it has yet to be sent. */
-const BACKLOG = b.struct({ id: b.count, last: b.count, messages: b.count })
+/** The newest entry that may match a subscription, the run that wrote it, and how many it has yet to be sent. */
+const BACKLOG = b.struct({ id: b.count, last: b.count, run: b.count, messages: b.count })
 export type CursorBacklog = Readonly<b.Infer<typeof BACKLOG>>
 
 const BACKLOGS = b.struct({ session: b.count, backlogs: b.list(BACKLOG) })

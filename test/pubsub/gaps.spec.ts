@@ -46,6 +46,25 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     for (const one of seen) assert.deepEqual(one, { data: [0, 2], gaps: ['log-replaced'] })
   })
 
+  it('when a crash loses entries that a full queue has only heard of', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const subscription = await open(mesh, 0, { maxQueue: { messages: 4 } })
+    const written = numbers(8)
+    for (const one of written) {
+      await publish(mesh, 1, [one], 'orders', { durable: true })
+      await mesh.advance(100)
+    }
+    const before = mesh.snapshot(1)
+    await publish(mesh, 1, ['lost'])
+    await mesh.advance(2_000)
+    mesh.restore(1, before)
+    await mesh.restart(1)
+    await mesh.advance(5_000)
+    const seen = readAll(subscription)
+    await mesh.advance(5_000)
+    assert.deepEqual(seen, { data: written, gaps: ['log-replaced'] })
+  })
+
   it('for a replaced log also after a restart, until a loop has seen the error', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })
     const empty = mesh.snapshot(1)

@@ -323,7 +323,7 @@ export const delivery: readonly Target[] = [
     name: 'publish-subscribe backlogs',
     read: cursors.decodeBacklogs,
     write: cursors.encodeBacklogs,
-    values: [{ session: 5, backlogs: [{ id: 7, last: 9, messages: 2 }] }]
+    values: [{ session: 5, backlogs: [{ id: 7, last: 9, run: 1_700, messages: 2 }] }]
   }),
   target({
     name: 'publish-subscribe cursor acknowledgements',

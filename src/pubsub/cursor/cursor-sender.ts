@@ -11,6 +11,7 @@ import {
 import type { CursorNotice, LogHeader } from '../../../protocols/publish-subscribe/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Timer } from '../../base/ports.ts'
+import { runOf } from '../log/core/log-history.ts'
 import { followsCut } from '../log/core/log-timeline.ts'
 import type { PublicationLog } from '../log/publication-log.ts'
 import type { Chunk, LogScan } from '../log/scan.ts'
@@ -151,7 +152,7 @@ export class CursorSender {
     this.#backlogTimer = undefined
     const all = [...this.#unreported]
       .filter(({ id }) => id > 0)
-      .map(({ id, last, unsent }) => ({ id, last, messages: unsent }))
+      .map(({ id, last, unsent }) => ({ id, last, run: runOf(this.#c.log.history, last) ?? 0, messages: unsent }))
     this.#unreported.clear()
     while (all.length > 0 && !this.#isStopped) {
       const frame = { session: this.#c.header(0).session, backlogs: all.splice(0, MAX_NOTICES) }

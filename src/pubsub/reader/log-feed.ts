@@ -9,7 +9,7 @@ import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.t
 import type { Timer } from '../../base/ports.ts'
 import { WriteBehind } from '../../storage/store/write-behind.ts'
 import type { LogOffset, LogProgress } from '../common/types.ts'
-import { runOf } from '../log/core/log-history.ts'
+import { extendHistory, runOf } from '../log/core/log-history.ts'
 import { type LogStart, startsAtCreation } from '../log/log-start.ts'
 import { STORED } from '../subscription/backlog.ts'
 import type { EntryBlock } from '../subscription/entry-block.ts'
@@ -205,10 +205,12 @@ export class LogFeed {
     this.subscription.missed(publisher, kind, messages, offset)
   }
 
-  backlog(publisher: string, session: number, { last, messages }: CursorBacklog): void {
+  backlog(publisher: string, session: number, { last, run, messages }: CursorBacklog): void {
     // The report may overtake the publisher's first entry.
     const source = this.#sources.get(publisher) ?? this.#add(publisher)
     if (source.session !== session && source.seek === undefined && source.logId !== undefined) return
+    // A crash may lose entries that the reader has only heard of.
+    if (source.session === session && run > 0) source.history = extendHistory(source.history, [{ run, sequence: last }])
     source.head = last
     source.backlog = messages
     if (source.isBehind && source.stake === 'unmatched') source.stake = 'matched'

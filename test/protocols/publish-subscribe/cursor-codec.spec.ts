@@ -18,7 +18,10 @@ const notices = record({
   header,
   notices: fc.array(record({ id: count, kind, after: count, to: count, messages: count }))
 })
-const backlogs = record({ session: count, backlogs: fc.array(record({ id: count, last: count, messages: count })) })
+const backlogs = record({
+  session: count,
+  backlogs: fc.array(record({ id: count, last: count, run: count, messages: count }))
+})
 const state = fc.constantFrom('reading', 'paused', 'idle')
 const start = fc.constantFrom('position', 'start', 'time', 'sequence', 'creation')
 const creation = maybe(record({ time: count, age: count }))
