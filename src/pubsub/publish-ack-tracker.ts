@@ -29,6 +29,7 @@ export interface PublishAckTrackerComponents extends WayContext {
 
 /** Counts from the last progress of the publication, or of those that it waits behind. */
 const DEFAULT_TIMEOUT_MS = 5_000
+const NEVER = Number.NEGATIVE_INFINITY
 
 export class PublishAckTracker {
   readonly #c: PublishAckTrackerComponents
@@ -204,7 +205,11 @@ export class PublishAckTracker {
       ]
       // A subscription that is working off a backlog is making progress towards the publication.
       const movedAt = (): number =>
-        lacking().reduce((latest, one) => Math.max(latest, one.movedAt), Number.NEGATIVE_INFINITY)
+        lacking().reduce((latest, one) => Math.max(latest, one.movedAt, heldUntil(one)), NEVER)
+      // Causal order may hold the publication back for as long as the publisher of a predecessor is reconnecting.
+      const releasedBy = clock.monotonic() + this.#c.limits.resumeTimeout + ms
+      const heldUntil = (one: Cursor): number =>
+        cursors.senders.get(one.owner.peer)?.frames.heldBytes ? Math.min(releasedBy, clock.monotonic()) : NEVER
       const unsent = (): string[] =>
         lacking().flatMap(({ state, received, sent, owner }) =>
           state === 'behind' || received < sent ? [owner.peer] : []
@@ -215,7 +220,11 @@ export class PublishAckTracker {
         describe: () => transit.describe(asked(), publication.size)
       }
       reach.sent(self, dispatched.local + dispatched.groups, dispatched.path, left)
-      unwatch = cursors.watch(readers, dispatched, onAcknowledged)
+      unwatch = cursors.watch(readers, dispatched, (peer, outcome) => {
+        // The call would not have counted that subscription a moment later.
+        if (outcome === 'left' && options.waitFor === undefined) reach.wanted--
+        onAcknowledged(peer, Number(outcome === 'reached'))
+      })
       await reach.settled.promise
     } finally {
       unwatch?.()

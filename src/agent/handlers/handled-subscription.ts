@@ -228,5 +228,9 @@ export class HandledSubscription implements HandlerSubscription {
 
 function unfinishedError(pattern: string, publications: number): MeshError {
   const problem = `The subscription to "${pattern}" closed after ${DRAIN_TIMEOUT_MS} ms with ${plural(publications, 'publication')} unfinished.`
-  return new MeshError('ERR_ABANDONED', `${problem} Use "durable" to keep them.`, { details: { publications } })
+  return new MeshError(
+    'ERR_ABANDONED',
+    `${problem} A "durable" subscription keeps those of publishers with a dataDir.`,
+    { details: { publications } }
+  )
 }

@@ -54,9 +54,7 @@ export class CursorWay implements Way {
       if (!mayReturn || !this.cursors.senders.has(peer)) forget()
       else this.#expiries.set(peer, clock.after(Math.max(limits.retention, limits.resumeTimeout), forget))
     },
-    gone: (peer) => {
-      for (const cursor of this.cursors.senders.get(peer)?.cursors.values() ?? []) this.cursors.abandonWatches(cursor)
-    },
+    gone: (peer) => this.#abandonWatches(peer),
     joining: (peer, incarnation) => {
       const sender = this.cursors.senders.get(peer)
       this.#c.routes.invalidate()
@@ -191,7 +189,13 @@ export class CursorWay implements Way {
     }
   }
 
+  #abandonWatches(peer: string): void {
+    for (const cursor of this.cursors.senders.get(peer)?.cursors.values() ?? [])
+      this.cursors.abandonWatches(cursor, 'missed')
+  }
+
   #forget(peer: string): void {
+    this.#abandonWatches(peer)
     this.#expiries.get(peer)?.cancel()
     this.#expiries.delete(peer)
     for (const id of this.cursors.senders.get(peer)?.cursors.keys() ?? []) this.cursors.unsubscribe(peer, id)
@@ -272,7 +276,10 @@ export class CursorWay implements Way {
   unsent(): number {
     const { log, table } = this.cursors
     const kept = log.durable ? (log.failure ? log.written : log.newest) : 0
-    const holding = table.holding.values().filter(({ owner, local, isIdle }) => !isIdle && !local && !owner.queue)
+    // A subscription on this node counts its own backlog, unless it relies on a log that cannot be written.
+    const holding = table.holding
+      .values()
+      .filter(({ owner, local, isIdle }) => !isIdle && !owner.queue && (!local || (isDurable(owner) && log.failure)))
     const lacking = [...holding].filter(
       ({ owner, received, last }) => last > kept && (isDurable(owner) || received < last)
     )

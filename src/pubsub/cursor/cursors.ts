@@ -24,6 +24,9 @@ export interface CursorsComponents extends WayContext, Pick<CursorSenderComponen
   changed(): void
 }
 
+/** `left`: the subscription has closed or stopped reading. `missed`: it has refused the entry, or its node is gone. */
+export type WatchOutcome = 'reached' | 'left' | 'missed'
+
 /** A `publish()` that waits until its entry has reached a cursor. */
 interface Watch {
   readonly sequence: number
@@ -33,7 +36,7 @@ interface Watch {
    */
   readonly isFromHandler: boolean
   /** Undefined once it is cancelled. */
-  answer: ((peer: string, subscribers: number) => void) | undefined
+  answer: ((peer: string, outcome: WatchOutcome) => void) | undefined
 }
 
 const MAX_ASKED = 65_536
@@ -209,7 +212,7 @@ export class Cursors {
       sender.stop()
       this.senders.delete(sender.peer)
     }
-    this.abandonWatches(cursor)
+    this.abandonWatches(cursor, 'left')
     cursor.local = cursor.notice = undefined
     cursor.movedAt = this.#c.clock.monotonic()
     cursor.state = 'parked'
@@ -305,11 +308,11 @@ export class Cursors {
     if (state !== 'reading') sender.suspend(cursor, 'paused')
     else if (cursor.state === 'paused' || cursor.state === 'unplaced') sender.resume(cursor)
     for (const sequence of refused) {
-      this.#answer(cursor, sequence - 1, 1)
-      this.#answer(cursor, sequence, 0)
+      this.#answer(cursor, sequence - 1, 'reached')
+      this.#answer(cursor, sequence, 'missed')
     }
-    this.#answer(cursor, cursor.received, 1)
-    if (state === 'idle') this.abandonWatches(cursor)
+    this.#answer(cursor, cursor.received, 'reached')
+    if (state === 'idle') this.abandonWatches(cursor, 'left')
     if (state === 'paused') this.#answerHandlers(cursor)
     if (wasCounted !== this.isCounted(cursor)) this.#c.routes.invalidate()
   }
@@ -386,7 +389,7 @@ export class Cursors {
     if (cursor.local === undefined) return
     if (cursor.owner.kind === 'live' && cursor.state === 'live' && !reader.isBacklogged)
       this.table.advance(cursor, sequence)
-    if (this.#watches.size > 0) this.#answer(cursor, sequence, 1)
+    if (this.#watches.size > 0) this.#answer(cursor, sequence, 'reached')
     if (reader.isFull && cursor.state !== 'unplaced') this.senderOf(cursor).suspend(cursor, 'paused', sequence)
   }
 
@@ -423,22 +426,22 @@ export class Cursors {
     const watch: Watch = { sequence, isFromHandler, answer }
     for (const cursor of cursors) {
       if (isFromHandler && cursor.state === 'paused') {
-        answer(cursor.owner.peer, 1)
+        answer(cursor.owner.peer, 'reached')
         continue
       }
       const watches = this.#watches.get(cursor) ?? []
       while (watches.length > 0 && watches[0]!.answer === undefined) watches.shift()
       watches.push(watch)
       this.#watches.set(cursor, watches)
-      if (cursor.isConfirmed || cursor.local) this.#answer(cursor, cursor.received, 1)
+      if (cursor.isConfirmed || cursor.local) this.#answer(cursor, cursor.received, 'reached')
     }
     return () => {
       watch.answer = undefined
     }
   }
 
-  abandonWatches(cursor: Cursor): void {
-    this.#answer(cursor, Number.POSITIVE_INFINITY, 0)
+  abandonWatches(cursor: Cursor, outcome: WatchOutcome): void {
+    this.#answer(cursor, Number.POSITIVE_INFINITY, outcome)
   }
 
   #answerHandlers(cursor: Cursor): void {
@@ -448,16 +451,15 @@ export class Cursors {
       cursor,
       watches.filter(({ isFromHandler }) => !isFromHandler)
     )
-    for (const { isFromHandler, answer } of watches) if (isFromHandler) answer?.(cursor.owner.peer, 1)
+    for (const { isFromHandler, answer } of watches) if (isFromHandler) answer?.(cursor.owner.peer, 'reached')
   }
 
-  #answer(cursor: Cursor, through: number, subscribers: number): void {
+  #answer(cursor: Cursor, through: number, outcome: WatchOutcome): void {
     const watches = this.#watches.get(cursor)
     if (watches === undefined) return
     const open = watches.findIndex(({ sequence }) => sequence > through)
     if (open < 0) this.#watches.delete(cursor)
-    for (const { answer } of watches.splice(0, open < 0 ? watches.length : open))
-      answer?.(cursor.owner.peer, subscribers)
+    for (const { answer } of watches.splice(0, open < 0 ? watches.length : open)) answer?.(cursor.owner.peer, outcome)
   }
 
   async stop(): Promise<void> {

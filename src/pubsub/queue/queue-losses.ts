@@ -20,6 +20,8 @@ interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
 
 /** A group that gains a member later than this counts as a new group. */
 const EXPIRY_MS = 24 * 3_600_000
+/** A member that leaves this soon after it was sent a notice may not have got it. */
+const TRANSIT_MS = 2_000
 
 /** Each loss is reported to one member. A stopping node passes the remaining ones to a peer. */
 export class QueueLosses {
@@ -27,6 +29,8 @@ export class QueueLosses {
   readonly #members: MembersOf
   readonly #send: SendMissed
   readonly #losses = new BoundedMap<string, Loss>(MAX_TRACKED_PEERS)
+  /** The notices that have recently gone to members on other nodes. */
+  #sent: { readonly notice: Missed; readonly peer: string; readonly at: number }[] = []
   #turn = 0
 
   constructor(self: string, members: MembersOf, send: SendMissed) {
@@ -47,17 +51,29 @@ export class QueueLosses {
 
   /** Reports the losses that have a member. The others go to the first of the `heirs` that takes them. */
   flush(now: number, heirs: readonly string[] = []): void {
+    this.#sent = this.#sent.filter(({ notice, peer, at }) => {
+      if (now - at >= TRANSIT_MS) return false
+      if (this.#peersFor(notice).includes(peer)) return true
+      this.add(notice, now)
+      return false
+    })
     for (const [key, loss] of this.#losses) {
-      const matching = [...loss.topics].flatMap((topic) => this.#members(loss.queue, topic))
-      const peers = matching.filter(({ delivery }) => delivery === 'at-least-once').map(({ peer }) => peer)
+      const { queue, publisher, reason, messages } = loss
+      const notice = { queue, publisher, reason, messages, topics: [...loss.topics] }
+      const peers = this.#peersFor(notice)
       const others = peers.filter((peer) => peer !== loss.from)
       // The members on a stopping node pass a notice on. Taking turns keeps it from circling among such nodes.
       others.push(...others.splice(0, this.#turn++ % others.length))
       const candidates = new Set([...peers.filter((peer) => peer === this.#self), ...others, ...heirs])
-      const { queue, publisher, reason, messages } = loss
-      const notice = { queue, publisher, reason, messages, topics: [...loss.topics] }
-      if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => this.#send(peer, notice)))
-        this.#losses.delete(key)
+      const isExpired = now - loss.at > EXPIRY_MS
+      const peer = isExpired ? undefined : candidates.values().find((one) => this.#send(one, notice))
+      if (isExpired || peer !== undefined) this.#losses.delete(key)
+      if (peer !== undefined && peer !== this.#self) this.#sent.push({ notice, peer, at: now })
     }
+  }
+
+  #peersFor({ queue, topics }: Missed): string[] {
+    const members = topics.flatMap((topic) => this.#members(queue, topic))
+    return members.filter(({ delivery }) => delivery === 'at-least-once').map(({ peer }) => peer)
   }
 }

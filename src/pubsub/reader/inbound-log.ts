@@ -144,7 +144,14 @@ export class InboundLog {
       this.#released = serial
       this.#schedule()
     })
+    if (this.#released !== serial) this.#expect(header, spans)
     this.#schedule()
+  }
+
+  /** Causal order holds entries back. They are a backlog, which a subscription that closes waits for. */
+  #expect({ session }: LogHeader, spans: readonly Span[]): void {
+    for (const { first, count, cursors } of spans)
+      for (const [id] of cursors) this.#c.feeds.get(id)?.expect(this.publisher, session, first + count - 1, count)
   }
 
   #run(link: Link, header: LogHeader, span: Span, offset: number, topic: string, since: number): Run {

@@ -219,6 +219,15 @@ export class LogFeed {
     this.subscription.review()
   }
 
+  /** The `count` entries up to `last` have reached this node. Some may wait for their causal predecessors. */
+  expect(publisher: string, session: number, last: number, count: number): void {
+    const source = this.#sources.get(publisher) ?? this.#add(publisher)
+    const isCurrent = source.session === session || source.logId === undefined
+    if (!isCurrent || last <= Math.max(source.head, source.received) || this.subscription.isFinishing) return
+    source.head = last
+    source.backlog += count
+  }
+
   /** Whether the source's next entries can be queued. Otherwise it stays where it is, and the publisher keeps them. */
   admits(source: Source, link: object): boolean {
     const { subscription } = this
@@ -428,7 +437,9 @@ export class LogFeed {
     const sources = this.#sources.values()
     if (this.#positions !== undefined)
       return sources.reduce((sum, one) => sum + (one.isEnding && !one.isStored ? one.unfinished : 0), 0)
-    return sources.reduce((sum, one) => sum + (one.session === undefined ? 0 : one.unfetched), queued)
+    const isServed = ({ session, logId, isEnding }: Source): boolean =>
+      session !== undefined || (logId === undefined && !isEnding)
+    return sources.filter(isServed).reduce((sum, { unfetched }) => sum + unfetched, queued)
   }
 
   offsets(): LogProgress[] {

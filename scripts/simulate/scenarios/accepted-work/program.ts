@@ -45,6 +45,8 @@ export class Program {
   readonly processes: readonly Process[]
   /** Set once the disturbances are over and the mesh has had time to recover. */
   isCalm = false
+  /** When a slow reader last got something new. Its backlog may take longer than any fixed time. */
+  progressAt = 0
   calls = 0
   /** Descriptions of the calls that have not settled, each with its process. */
   readonly pending = new Map<string, Process>()

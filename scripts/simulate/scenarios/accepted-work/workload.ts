@@ -128,12 +128,13 @@ export class Workload {
 
   /** Lets time pass until nothing is missing. */
   async #settle(missing: () => Iterable<Violation>): Promise<void> {
-    const end = this.#cluster.now + SETTLE_LIMIT_MS
+    const from = this.#cluster.now
     for (;;) {
       await this.#tick()
       const [violation] = missing()
       if (violation === undefined) return
-      if (this.#cluster.now > end) this.#sim.violation ??= violation
+      if (this.#cluster.now > Math.max(from, this.#program.progressAt) + SETTLE_LIMIT_MS)
+        this.#sim.violation ??= violation
     }
   }
 

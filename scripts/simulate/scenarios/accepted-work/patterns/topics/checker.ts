@@ -40,6 +40,7 @@ export class Checker {
     program.note(`${plan.name} on ${process.name} gets ${publication.id}`)
     program.must(matches(plan, publication.topic), 'a subscription gets only its topics', details)
     reader.deliveries.set(publication, delivery)
+    if (earlier === undefined) program.progressAt = program.now
     if (earlier !== undefined) {
       const first = `on ${earlier.session.process.name} from ${earlier.at} to ${earlier.finishedAt}`
       program.must(this.#mayRepeat(publication, earlier, process), 'a publication arrives once', { ...details, first })
@@ -63,7 +64,12 @@ export class Checker {
     const { session, at, finishedAt } = earlier
     const { plan } = session.reader
     if (!plan.isLasting) return false
-    if (earlier.hasFailed || (finishedAt === undefined && !session.isOpen)) return true
+    if (
+      earlier.hasFailed ||
+      (finishedAt ?? Number.POSITIVE_INFINITY) > session.closedAt ||
+      (finishedAt === undefined && !session.isOpen)
+    )
+      return true
     // A member that wakes still has the publications that were moved to another one.
     // If a stopping publisher has handed them over, the member cannot return them, and may also be the first to start.
     const sleepers = plan.isGroup && publication.by.stoppingAt <= at ? [on, session.process] : [on]
@@ -77,7 +83,8 @@ export class Checker {
       for (const one of program.processes) if (program.plan.hosts[one.host]!.expect !== undefined) keepers.add(one)
     const until = (finishedAt ?? program.now) + SPREAD_MS
     const isLost = (one: Process): boolean =>
-      (one.hasCrashed && one.stoppedAt >= at && one.stoppedAt <= until) ||
+      // An assignment may still be on its way when its publisher crashes.
+      (one.hasCrashed && one.stoppedAt >= Math.max(publication.calledAt, at - SPREAD_MS) && one.stoppedAt <= until) ||
       one.wasFullBetween(one.stoppedAt < at ? Math.max(one.stoppingAt, publication.calledAt) : at, until)
     const isAway = (one: Process): boolean =>
       one.sleptBetween(at - SPREAD_MS, until) ||
