@@ -1,8 +1,9 @@
 /** Connects local subscriptions to readers of the consensus groups' logs. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
+import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
-import { withDeadline } from '../../../base/deadline.ts'
+import { atMost, withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { type Sequenced, SequenceReader } from '../../../consensus/total-order/sequence-reader.ts'
 import { topicOf } from '../../../consensus/total-order/sequences.ts'
@@ -16,13 +17,14 @@ import type { LocalSubscriptions } from '../../subscription/local-subscriptions.
 import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { LocalSubscription } from '../../subscription/subscription.ts'
 import { OrderedCursors } from '../cursors.ts'
-import { waitReady } from '../wait-ready.ts'
+import { READY_TIMEOUT_MS, waitReady } from '../wait-ready.ts'
+import { LateStart, type LateStartComponents } from './late-start.ts'
 import { OrderedFeed } from './ordered-feed.ts'
 
 /** How much longer `ready` waits for a late group. */
 const LATE_TIMEOUT_MS = 3_000
 
-export interface OrderedSubscriptionsComponents {
+export interface OrderedSubscriptionsComponents extends Pick<LateStartComponents, 'timeOf'> {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly local: LocalSubscriptions<LocalSubscription>
@@ -47,6 +49,9 @@ export class OrderedSubscriptions {
   readonly #all = new Map<OpenSubscription, Map<string, () => Promise<void>>>()
   /** The subscriptions whose `ready` can no longer report a late group. */
   readonly #ready = new WeakSet<OpenSubscription>()
+  /** In wall-clock ms. */
+  readonly #created = new WeakMap<OpenSubscription, number>()
+  #lateStart: LateStart | undefined
   #stopped = false
 
   constructor(parts: OrderedSubscriptionsComponents) {
@@ -70,6 +75,7 @@ export class OrderedSubscriptions {
       else lateGroups.set(group, started)
     }
     this.#all.set(subscription, lateGroups)
+    this.#created.set(subscription, clock.now())
     if (subscription.paced) {
       const cursors = storage && new OrderedCursors(storage, subscription.owner, name!)
       const parts = { clock, ordering, subscription, cursors, linger, late, emit }
@@ -121,12 +127,20 @@ export class OrderedSubscriptions {
 
   async #opened(group: string): Promise<void> {
     if (this.#all.size === 0 || this.#stopped) return
-    const shared = waitReady(this.#share(group, false).ready, this.#c.clock, () => {})
+    const { clock, ordering, timeOf } = this.#c
+    const end = Promise.withResolvers<number>()
+    const shared = waitReady(this.#share(group, false, end.resolve).ready, clock, () => {})
+    const startOf = (subscription: OpenSubscription): Promise<number> | undefined => {
+      if (group !== CONTROL_PLANE || !subscription.acknowledges || !this.#ready.has(subscription)) return undefined
+      this.#lateStart ??= new LateStart({ clock, client: ordering.groups.find(group)!, timeOf }, end.promise)
+      return this.#lateStart.of(this.#created.get(subscription)!)
+    }
     // A failed cursor write is retried with the next publication.
-    await Promise.allSettled([shared, ...Array.from(this.#feeds.values(), (feed) => feed.read(group, false))])
+    const feeds = Array.from(this.#feeds, ([subscription, feed]) => feed.read(group, false, startOf(subscription)))
+    await Promise.all([shared, atMost(Promise.allSettled(feeds), clock, READY_TIMEOUT_MS)])
   }
 
-  #share(group: string, awaited = true): SequenceReader {
+  #share(group: string, awaited = true, begins: (next: number) => void = () => {}): SequenceReader {
     let reader = this.#shared.get(group)
     if (reader !== undefined) return reader
     const { clock, ordering, local, emit } = this.#c
@@ -136,7 +150,7 @@ export class OrderedSubscriptions {
       from: undefined,
       awaited,
       open: () => true,
-      begins: () => {},
+      begins,
       deliver: (sequenced) => this.#deliver(sequenced),
       missing: (missing) => {
         const topic = topicOf(missing.sequence)
@@ -152,6 +166,7 @@ export class OrderedSubscriptions {
   #stopShared(): void {
     for (const reader of this.#shared.values()) reader.stop()
     this.#shared.clear()
+    this.#lateStart?.stop()
   }
 
   #deliver({ number, publication }: Sequenced): void {
