@@ -40,7 +40,7 @@ import { OrphanAnnouncer } from './orphan-announcer.ts'
 import { votersMismatch } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaManager, type ReplicaManagerComponents } from './replica/replica-manager.ts'
-import { groupEntry } from './total-order/sequences.ts'
+import { groupEntry, isPublication } from './total-order/sequences.ts'
 import type { OrderingClient, OrderingGroups } from './total-order/types.ts'
 import type { ConsensusGroup, ConsensusOptions, ConsensusStatus, ControlPlaneStatus, ElectionAgent } from './types.ts'
 import { type HeldGroup, VoterSurvey } from './voter-survey.ts'
@@ -337,10 +337,12 @@ export class ConsensusGroups implements OrderingGroups {
     knownMembers: KnownMembers
   ): Promise<Replica> {
     const { self, rng, settings } = this.#components
+    const sequences = new Sequences()
+    if (name === CONTROL_PLANE) sequences.onKey = (key) => void (isPublication(key) && this.#readers.announce())
     const options = {
       voters,
       learners,
-      state: stateOf(machine),
+      state: stateOf(machine, sequences),
       names: { wire: wireName(name, id), shown: name, rules: name }
     }
     if (clientOnly) {
@@ -431,9 +433,9 @@ function readersTimeout(): MeshError {
 }
 
 /** Every member must have the same parts, whether or not it uses them. */
-function stateOf(machine: StateMachine): ReplicatedState {
+function stateOf(machine: StateMachine, sequences: Sequences): ReplicatedState {
   const locks = new Locks()
-  const parts = { locks, deliveries: new DeliveryLog(locks), sequences: new Sequences(), members: new MemberRegistry() }
+  const parts = { locks, deliveries: new DeliveryLog(locks), sequences, members: new MemberRegistry() }
   return new ReplicatedState({ [MACHINE]: isKeyValue(machine) ? machine : isolateMachine(machine), ...parts })
 }
 

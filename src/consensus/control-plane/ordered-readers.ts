@@ -21,12 +21,14 @@ const POLL_MS = 20
 
 /**
  * A subscriber reads ordered publications from the log of each group that it has opened. Opening the control plane on
- * every node would make each subscription depend on it, so nodes open it only at a publisher's request.
+ * every node would make each subscription depend on it, so nodes open it only at a publisher's request. The members of the
+ * control plane repeat that request from then on, because a subscriber may return after the publisher has gone.
  */
 export class OrderedReaders {
   readonly #components: OrderedReadersComponents
   readonly #leave: () => void
   #timer: Timer | undefined
+  #isAnnounced = false
   /** Whether every member reads the control plane's log, or has had the time to. */
   isReady = false
 
@@ -37,21 +39,23 @@ export class OrderedReaders {
     })
   }
 
-  /** Whether a node of the mesh publishes in total order through the control plane. */
+  /** Whether a node of the mesh has published in total order through the control plane. */
   get isRequested(): boolean {
     const { membership } = this.#components
-    return (
-      this.#timer !== undefined ||
-      this.isReady ||
-      Iterator.from(membership.members()).some(({ entries }) => entries.has(PUBLISHING_KEY))
-    )
+    return this.#isAnnounced || Iterator.from(membership.members()).some(({ entries }) => entries.has(PUBLISHING_KEY))
   }
 
   request(): void {
     if (this.#timer !== undefined || this.isReady) return
-    const { clock, membership } = this.#components
-    membership.set(PUBLISHING_KEY, true)
-    this.#poll(clock.monotonic() + MAX_WAIT_MS)
+    this.announce()
+    this.#poll(this.#components.clock.monotonic() + MAX_WAIT_MS)
+  }
+
+  /** Asks the other nodes to open the control plane, and does not wait for them. */
+  announce(): void {
+    if (this.#isAnnounced) return
+    this.#isAnnounced = true
+    this.#components.membership.set(PUBLISHING_KEY, true)
   }
 
   stop(): void {

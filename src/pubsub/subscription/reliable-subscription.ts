@@ -511,7 +511,8 @@ export class ReliableSubscription extends OpenSubscription<Loop> {
       this.feed.source.unrepeatable(queued) +
       (this.request.options.durable ? 0 : (this.replicated?.offset()?.unfetched ?? 0))
     if (this.#retries !== undefined) return left
-    const isReading = this.#working + this.waiting.length > 0 && this.#hasAskedWithin(this.#components.limits.stall)
+    const isReading =
+      this.waiting.length > 0 || (this.#working > 0 && this.#hasAskedWithin(this.#components.limits.stall))
     return isReading ? Math.max(0, left - this.#working) : 0
   }
 

@@ -1,27 +1,28 @@
 import assert from 'node:assert/strict'
-import { topicsMesh } from './kit.ts'
+import { createMesh } from '../../../src/testing/index.ts'
+import { read } from './kit.ts'
 
 const TOTAL = { ordering: 'total' } as const
 
-describe('a subscription on a node that opens the control plane late', () => {
-  it('gets what was ordered since its creation, and nothing earlier', async () => {
-    await using kit = await topicsMesh({ voters: 1, others: 2 })
-    const { mesh } = kit
-    await mesh.nodes[3]!.stop()
-    await kit.shop.publish('orders.eu', 'earlier', TOTAL)
-    await mesh.nodes[1]!.stop()
-    await mesh.nodes[2]!.stop()
-    await mesh.advance(1_000)
-    await (await mesh.restart(3)).ready()
-    const reader = await kit.subscribe(3, {})
-    mesh.partition([0, 1, 2], [3])
+describe('a subscription on a node that was away during ordered publications', () => {
+  it('gets those since its creation, also if the publisher has gone', async () => {
+    await using mesh = await createMesh({ nodes: [{ controlPlane: { expect: 1 } }, {}, {}], disks: true })
+    const [shop, reader] = await Promise.all([1, 2].map((i) => mesh.nodes[i]!.agent(`agent-${i}`)))
+    const subscribe = async () => {
+      const subscription = reader!.subscribe('orders')
+      await subscription.ready
+      return read(subscription)
+    }
+    const older = await subscribe()
+    mesh.partition([0, 1], [2])
     await mesh.advance(90_000)
-    const shop = await (await mesh.restart(1)).agent('shop')
-    await shop.publish('orders.eu', 'while away', TOTAL)
-    mesh.heal()
-    await mesh.advance(30_000)
-    await shop.publish('orders.eu', 'later', TOTAL)
+    await shop!.publish('orders', 'earlier', TOTAL)
     await mesh.advance(1_000)
-    assert.deepEqual([reader.got, reader.errors], [['while away', 'later'], []])
+    const newer = await subscribe()
+    await shop!.publish('orders', 'later', TOTAL)
+    await mesh.nodes[1]!.stop()
+    mesh.heal()
+    await mesh.advance(60_000)
+    assert.deepEqual([older.got, newer.got, older.errors, newer.errors], [['earlier', 'later'], ['later'], [], []])
   })
 })

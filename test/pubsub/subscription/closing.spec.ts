@@ -75,3 +75,17 @@ describe('a stop', () => {
     )
   })
 })
+
+describe('a stop without a disk', () => {
+  it('rejects if no member has confirmed the work that it was sent', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const [shop, worker] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
+    await worker!.subscribe('orders', () => {}, { queue: 'pool' }).ready
+    await shop!.publish('orders', 1)
+    await mesh.advance(1_000)
+    mesh.pause(1)
+    await shop!.publish('orders', 2)
+    await assert.rejects(mesh.nodes[0]!.stop(), { code: 'ERR_ABANDONED' })
+    mesh.resume(1)
+  })
+})

@@ -29,6 +29,8 @@ export class Sequences implements StateMachine {
   #highest = 0
   /** No evicted key had a higher number. */
   #floor = 0
+  /** Called for each key that gets a number or is restored. */
+  onKey: ((key: string) => void) | undefined
 
   /** The argument is the generation size for keys. */
   constructor(generationSize = REMEMBERED_KEYS) {
@@ -45,6 +47,7 @@ export class Sequences implements StateMachine {
     const number = (last?.number ?? this.#floor) + 1
     this.#note(next, { number, index })
     this.#ids.add(name, number)
+    this.onKey?.(next)
     return last === undefined && number > 1 ? { first: number } : number
   }
 
@@ -102,6 +105,7 @@ export class Sequences implements StateMachine {
     for (const { key, number, index } of lastOf(flat)) {
       const keys = left-- > 0 ? this.#older : this.#younger
       keys.set(key, { number, index })
+      this.onKey?.(key)
       this.#highest = Math.max(this.#highest, number)
     }
   }

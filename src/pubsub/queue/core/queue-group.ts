@@ -738,9 +738,10 @@ export class QueueGroup {
   close(): void {
     for (const item of [...this.#backlog.clear(), ...(this.#retained ?? [])]) this.#ports.dropped(item, 'closed')
     for (const item of this.#release()) this.#ports.dropped(item, item.redeliveries > 0 ? 'closed' : 'filtered')
-    for (const { inFlight, isHandoverSent, removeAt } of this.#members.values()) {
-      for (const item of inFlight.values()) {
-        if (removeAt !== undefined && !isHandoverSent) this.#ports.dropped(item, 'closed')
+    for (const { inFlight, isHandoverSent, removeAt, confirmedRound } of this.#members.values()) {
+      for (const [tag, item] of inFlight) {
+        // Tags and rounds share their numbers, so a tag above the confirmed round may never have arrived.
+        if ((removeAt !== undefined && !isHandoverSent) || tag > confirmedRound) this.#ports.dropped(item, 'closed')
         else item.settled?.('closed')
       }
     }

@@ -73,7 +73,9 @@ export class Checker {
     // A member that wakes still has the publications that were moved to another one.
     // If a stopping publisher has handed them over, the member cannot return them, and may also be the first to start.
     const sleepers = plan.isGroup && publication.by.stoppingAt <= at ? [on, session.process] : [on]
-    const hasSlept = sleepers.some((one) => one.sleptBetween(publication.calledAt, at))
+    // The holder of a position learns only after a round trip that it was replaced during its sleep.
+    const from = plan.isGroup ? publication.calledAt : Math.min(publication.calledAt, at - SPREAD_MS)
+    const hasSlept = sleepers.some((one) => one.sleptBetween(from, at))
     if (program.excuse('unheard-progress', plan.isShared && hasSlept)) return true
     // These processes have to learn that the publication is finished, and to store that.
     const keepers = new Set([session.process])
