@@ -181,7 +181,9 @@ export class PublishAckTracker {
       const once = this.#present(view.table.match(topic)).map(({ peer }) => peer)
       const counted = cursors.table.match(topic).filter(cursors.isCounted)
       // A subscription on this node has the publication once it is dispatched.
-      readers = (wantsKnown ? counted : this.#cursorsOf(topic)).filter((one) => !(one.local && cursors.isCounted(one)))
+      readers = (options.waitFor === undefined ? counted : this.#cursorsOf(topic)).filter(
+        (one) => !(one.local && cursors.isCounted(one))
+      )
       left = once.length + readers.length
       const early = publication.ways === undefined ? 0 : readers.length + publication.local
       if (wantsKnown) reach.wanted = publisher.known(topic, publication.ways) + early

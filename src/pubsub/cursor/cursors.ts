@@ -305,6 +305,8 @@ export class Cursors {
     cursor.acknowledged = needed
     if (cursor.isPinning && !isDurable(cursor.owner)) this.table.advance(cursor, needed)
     else if (cursor.isPinning || state === 'reading') this.table.rewind(cursor, needed, this.log.newest)
+    // A full queue may take long to get its first entry, and must know of a backlog that a crash would lose.
+    if (cursor.state === 'unplaced' && state !== 'reading' && cursor.last > cursor.sent) sender.report(cursor, true)
     if (state !== 'reading') sender.suspend(cursor, 'paused')
     else if (cursor.state === 'paused' || cursor.state === 'unplaced') sender.resume(cursor)
     for (const sequence of refused) {

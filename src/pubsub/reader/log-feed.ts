@@ -437,9 +437,11 @@ export class LogFeed {
     const sources = this.#sources.values()
     if (this.#positions !== undefined)
       return sources.reduce((sum, one) => sum + (one.isEnding && !one.isStored ? one.unfinished : 0), 0)
-    const isServed = ({ session, logId, isEnding }: Source): boolean =>
-      session !== undefined || (logId === undefined && !isEnding)
-    return sources.filter(isServed).reduce((sum, { unfetched }) => sum + unfetched, queued)
+    // The backlog of a publisher that is gone counts until its gap has been reported.
+    return sources.reduce(
+      (sum, one) => sum + (one.session !== undefined || one.head > one.reportedTo ? one.unfetched : 0),
+      queued
+    )
   }
 
   offsets(): LogProgress[] {

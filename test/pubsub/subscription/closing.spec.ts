@@ -39,6 +39,18 @@ describe('a publication that causal order holds back', () => {
   })
 })
 
+describe('an at-least-once publication', () => {
+  it('waits for a full queue although a subscription with from has answered', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const [shop, reader] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
+    await reader!.subscribe('orders', () => {}, { from: 'now' }).ready
+    await using full = reader!.subscribe('orders', { maxQueue: { messages: 2 } })
+    await full.ready
+    for (let i = 0; i < 3; i++) await Promise.all([shop!.publish('orders', i), mesh.advance(100)])
+    await assert.rejects(shop!.publish('orders', 3, { delivery }), { code: 'ERR_TIMEOUT' })
+  })
+})
+
 describe('a subscription that closes while a publication is on its way', () => {
   for (const [options, expected] of [
     [{ delivery }, 1],
@@ -60,6 +72,22 @@ describe('a subscription that closes while a publication is on its way', () => {
 })
 
 describe('a stop', () => {
+  it('reports the backlog that a sleeping publisher has for a handler', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const [shop, reader] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
+    await reader!.subscribe('orders', () => mesh.sleep(2_000), { maxQueue: { messages: 2 } }).ready
+    for (let i = 0; i < 10; i++) await Promise.all([shop!.publish('orders', i), mesh.advance(100)])
+    mesh.pause(0)
+    await mesh.advance(6_000)
+    await mesh.nodes[1]!.stop()
+    const letters = await Array.fromAsync((await mesh.restart(1)).deadLetters.list())
+    assert.deepEqual(
+      letters.map(({ code }) => code),
+      ['ERR_GAP']
+    )
+    mesh.resume(0)
+  })
+
   it('rejects if a full disk loses what its own durable subscription has not read', async () => {
     await using mesh = await createMesh({ nodes: 1, disks: true })
     const shop = await mesh.nodes[0]!.agent('shop')

@@ -82,7 +82,7 @@ export class Checker {
     if (plan.isGroup && publication.mode !== 'replicated')
       for (const one of program.processes) if (one.storage === publication.by.storage) keepers.add(one)
     if (plan.options.durable === 'replicated' || publication.mode === 'replicated')
-      for (const one of program.processes) if (program.plan.hosts[one.host]!.expect !== undefined) keepers.add(one)
+      for (const one of program.processes) if (this.#isVoter(one)) keepers.add(one)
     const until = (finishedAt ?? program.now) + SPREAD_MS
     const isLost = (one: Process): boolean =>
       // An assignment may still be on its way when its publisher crashes.
@@ -96,6 +96,10 @@ export class Checker {
       program.excuse('unsaved-progress', keepers.values().some(isLost)) ||
       program.excuse('unheard-progress', plan.isShared && keepers.values().some(isAway))
     )
+  }
+
+  #isVoter({ host }: Process): boolean {
+    return this.#program.plan.hosts[host]!.expect !== undefined
   }
 
   /** Whether the process has stopped before `to`, and its host had no other in contact by `from`. */
@@ -127,7 +131,12 @@ export class Checker {
       case 'publisher-gone':
         // A process that starts during the publisher's sleep cannot tell that from its end, and one that stops cannot wait.
         if (publishers.some((one) => one.sleptBetween(on.startedAt, on.startedAt + SPREAD_MS))) return true
-        return hasEnded || wasAbsent || publishers.some((one) => one.sleptBetween(on.stoppingAt, on.stoppingAt))
+        // A dead letter may be from an earlier process with the same disk.
+        return (
+          hasEnded ||
+          wasAbsent ||
+          hosts.some(({ stoppingAt: at }) => publishers.some((one) => one.sleptBetween(at, at)))
+        )
       case 'log-replaced':
         return publishers.some((one) => one.hasCrashed || (one.isStopping && one.wasFullBetween(0, now)))
       case 'evicted':
@@ -137,8 +146,10 @@ export class Checker {
         // Only the cursors of lasting readers outlive their publisher's process, or a minute of silence.
         const hasLostCursor = !plan.isLasting && (hasEnded || wasAbsent)
         const isSmall = this.#program.plan.retention !== undefined
+        const isVoterFull = processes.some((one) => this.#isVoter(one) && one.wasFullBetween(0, now))
         // The voters know only replicated positions.
-        if (details.publisher === REPLICATED_LOG) return isSmall && plan.options.durable !== 'replicated'
+        if (details.publisher === REPLICATED_LOG)
+          return (isSmall || isVoterFull) && plan.options.durable !== 'replicated'
         return isSmall && (hasLostCursor || this.#records.publications.values().some(wasUnknown))
       }
       case 'closed':
