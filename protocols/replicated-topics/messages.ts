@@ -70,6 +70,8 @@ export const OPERATIONS = {
     after: optionalCount,
     run: optionalCount,
     since: optionalCount,
+    /** The member has long been open, so an existing group that starts after the cursor has a gap. */
+    owed: f.optional(f.flag),
     durable: f.flag,
     acknowledges: f.flag,
     /** The `session` and `serial` of the last reply. */
@@ -124,7 +126,7 @@ export interface LocateReply extends Cursor {
 
 /** Publications that a reader can no longer get. `messages` may include other topics. */
 export interface Gap {
-  readonly reason: 'evicted' | 'replaced' | 'lost'
+  readonly reason: 'evicted' | 'replaced' | 'lost' | 'late-member'
   readonly messages: number
 }
 

@@ -1,6 +1,11 @@
 import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/outbox/attempt-record.ts'
 import { decodeReference, encodeReference } from '../../../src/delivery/sender/sends/outbox-reference.ts'
-import { decodeCursorRecord, encodeCursorRecord } from '../../../src/pubsub/cursor/cursor-records.ts'
+import {
+  decodeCursorRecord,
+  decodeUnjoined,
+  encodeCursorRecord,
+  encodeUnjoined
+} from '../../../src/pubsub/cursor/cursor-records.ts'
 import { decodePack, decodePackIndex, encodePack, encodePackIndex } from '../../../src/pubsub/log/pack-codec.ts'
 import { ArchiveReader, packArchive } from '../../../src/storage/backup/archive.ts'
 import { encodeManifest, parseManifest } from '../../../src/storage/folder/manifest.ts'
@@ -11,7 +16,7 @@ import { type Target, target } from './target.ts'
 const archive: Uint8Array[] = []
 for await (const chunk of packArchive({ open: () => Promise.reject(new Error('no files')) }, [])) archive.push(chunk)
 
-const cursor = { version: 1, log: 7, peer: 'peer', patterns: ['news.*'], position: 4, idle: 1_000 }
+const cursor = { version: 1, log: 7, peer: 'peer', patterns: ['news.*'], position: 4, idle: 1_000, start: 2 }
 
 /** Parsers of stored data. */
 export const storage: readonly Target[] = [
@@ -59,6 +64,7 @@ export const storage: readonly Target[] = [
       { ...cursor, kind: 'log', agent: '', name: '', queue: 'pool', finished: { to: 9, open: [5, 7] } }
     ]
   }),
+  target({ name: 'unjoined log entries', read: decodeUnjoined, write: encodeUnjoined, values: [{ log: 7, after: 4 }] }),
   target({
     name: 'backup archive',
     read(bytes) {

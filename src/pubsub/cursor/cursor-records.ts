@@ -8,6 +8,7 @@ import type { Finished } from '../subscription/core/finished-entries.ts'
 import type { CursorOwner } from './core/cursor.ts'
 
 const PREFIX = 'log-cursors/'
+const UNJOINED_KEY = 'log-unjoined'
 const RETRY_MS = 1_000
 const TEXT = b.text(4_096)
 
@@ -24,9 +25,13 @@ const RECORD = b.struct({
   position: b.count,
   /** For how many ms of this node's running time it has not moved. */
   idle: b.count,
-  finished: b.optional(b.struct({ to: b.count, open: b.list(b.count) }))
+  finished: b.optional(b.struct({ to: b.count, open: b.list(b.count) })),
+  start: b.count
 })
 export const { encode: encodeCursorRecord, decode: decodeCursorRecord } = b.codecOf(RECORD)
+
+const UNJOINED = b.struct({ log: b.count, after: b.count })
+export const { encode: encodeUnjoined, decode: decodeUnjoined } = b.codecOf(UNJOINED)
 
 export interface StoredCursor {
   readonly owner: CursorOwner
@@ -35,6 +40,8 @@ export interface StoredCursor {
   readonly idle: number
   /** What a queue group has finished beyond its position. */
   readonly finished?: Finished | undefined
+  /** A queue group has had none of the entries up to this one. */
+  readonly start?: number
 }
 
 /** Identifies a cursor across processes. A replicated position and a queue group may move to any node. */
@@ -49,7 +56,7 @@ export class CursorRecords {
   readonly #logId: number
   readonly #writer: WriteBehind
   /** Each returns the current state, or undefined to delete the record. */
-  readonly #changed = new Map<string, () => StoredCursor | undefined>()
+  readonly #changed = new Map<string, () => Uint8Array | undefined>()
   /** Whether a new cursor has yet to be written. */
   #hasNew = false
 
@@ -71,6 +78,22 @@ export class CursorRecords {
   }
 
   changed(key: string, current: () => StoredCursor | undefined, isNew = false): void {
+    this.#change(key, () => this.#encode(current()), isNew)
+  }
+
+  /** See `Cursors.unjoinedAfter`. Rejects like `load`. */
+  async loadUnjoined(): Promise<number | undefined> {
+    const value = await this.#store.get(UNJOINED_KEY)
+    const record = value && decodeUnjoined(value)
+    return record?.log === this.#logId ? record.after : undefined
+  }
+
+  setUnjoined(after: number | undefined): void {
+    const value = after === undefined ? undefined : encodeUnjoined({ log: this.#logId, after })
+    this.#change(UNJOINED_KEY, () => value, value !== undefined)
+  }
+
+  #change(key: string, current: () => Uint8Array | undefined, isNew: boolean): void {
     this.#changed.set(key, current)
     this.#hasNew ||= isNew
     this.#writer.changed(key)
@@ -85,7 +108,7 @@ export class CursorRecords {
 
   async #write(keys: readonly string[]): Promise<void> {
     const sources = keys.map((key) => [key, this.#changed.get(key)] as const).filter(([, current]) => current)
-    const changes = sources.map(([key, current]) => ({ key, value: this.#encode(current!()) }))
+    const changes = sources.map(([key, current]) => ({ key, value: current!() }))
     for (const [key] of sources) this.#changed.delete(key)
     try {
       if (changes.length > 0) await this.#store.write(changes)
@@ -97,10 +120,10 @@ export class CursorRecords {
 
   #encode(cursor: StoredCursor | undefined): Uint8Array | undefined {
     if (cursor === undefined) return undefined
-    const { owner, patterns, position, idle, finished } = cursor
+    const { owner, patterns, position, idle, finished, start = 0 } = cursor
     const { peer, agent, name = '', queue = '' } = owner
     const kind = owner.kind === 'durable' || owner.kind === 'replicated' ? owner.kind : 'log'
-    const place = { position, idle: Math.max(0, Math.floor(idle)), finished }
+    const place = { position, idle: Math.max(0, Math.floor(idle)), finished, start }
     return encodeCursorRecord({ version: 1, log: this.#logId, kind, peer, agent, name, queue, patterns, ...place })
   }
 

@@ -257,6 +257,7 @@ export class CursorWay implements Way {
     const { cursors } = this
     const isBeginning = !cursors.isEnding
     cursors.isEnding = true
+    cursors.checkJoin()
     let left = 0
     for (const sender of cursors.senders.values()) {
       if (sender.peer === this.#c.self) continue

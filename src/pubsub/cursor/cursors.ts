@@ -4,6 +4,7 @@ import type { Head } from '../../../protocols/envelope/header/head.ts'
 import type { CursorAck, CursorAcks } from '../../../protocols/publish-subscribe/cursor-codec.ts'
 import type { LogHeader, Seek } from '../../../protocols/publish-subscribe/messages.ts'
 import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { Publication } from '../common/publication.ts'
 import { randomId } from '../common/random-id.ts'
 import type { Memory } from '../common/types.ts'
@@ -40,6 +41,7 @@ interface Watch {
 }
 
 const MAX_ASKED = 65_536
+const JOIN_CHECK_MS = 10_000
 const NO_CHANNELS: ReadonlySet<number> = new Set()
 
 export class Cursors {
@@ -50,6 +52,13 @@ export class Cursors {
   records: CursorRecords | undefined
   /** The cursors of queue groups that an earlier run has stored, until the queue way takes them. */
   readonly storedQueues = new Map<Cursor, StoredCursor>()
+  /**
+   * The entries after this one are of this process, or of earlier ones that ended before they had joined the mesh. Those
+   * knew no queue group of another node, so such a group may still be owed them.
+   */
+  unjoinedAfter = 0
+  /** Set while `unjoinedAfter` is stored. */
+  #joinCheck: Timer | undefined
   /** Set when a graceful stop begins. */
   isEnding = false
   readonly #c: CursorsComponents
@@ -73,6 +82,10 @@ export class Cursors {
         // A node that has never published stores no cursors.
         this.#isStoring = true
         this.#durable.save('all')
+        if (!membership.isJoined && this.records !== undefined) {
+          this.records.setUnjoined(this.unjoinedAfter)
+          this.#checkJoinSoon()
+        }
         return randomId(components.rng)
       },
       open: () => components.publisher.pump(),
@@ -111,6 +124,9 @@ export class Cursors {
       }
     })
     this.#isStoring = log.newest > 0 || loaded.size > 0
+    const unjoinedAfter = await this.records!.loadUnjoined()
+    this.unjoinedAfter = Math.min(unjoinedAfter ?? log.began, log.began)
+    if (unjoinedAfter !== undefined) this.#checkJoinSoon()
     for (const [cursor, stored] of loaded) {
       // A crash or a restore may have shortened the log.
       cursor.position = cursor.acknowledged = Math.min(cursor.position, log.newest)
@@ -122,6 +138,22 @@ export class Cursors {
         this.#durable.closed(cursor)
       }
     }
+  }
+
+  #checkJoinSoon(): void {
+    this.#joinCheck?.cancel()
+    this.#joinCheck = this.#c.clock.after(JOIN_CHECK_MS, () => {
+      this.#checkJoinSoon()
+      this.checkJoin()
+    })
+  }
+
+  /** A node that has joined has served the queue groups, so its next process owes them nothing unknown. */
+  checkJoin(): void {
+    if (this.#joinCheck === undefined || !this.#c.membership.isJoined) return
+    this.#joinCheck.cancel()
+    this.#joinCheck = undefined
+    this.records!.setUnjoined(undefined)
   }
 
   readonly header = (runs: number): LogHeader => {
@@ -472,6 +504,7 @@ export class Cursors {
       sender.stop()
     }
     this.#durable.stop()
+    this.#joinCheck?.cancel()
     await this.log.close()
     // An older position only makes the log keep more, and a queue group repeat more.
     await this.records?.close().catch(() => {})

@@ -73,6 +73,8 @@ export class QueueCursor implements LocalReader {
   #lastFinished = 0
   /** Nothing records which of the entries up to this one the group has had, so the cursor never rewinds for them. */
   #floor: number
+  /** The same for a further pattern, whose entries an earlier process may have given to the group. */
+  #newFloor = 0
   #savedKind: ReturnType<QueueCursorPorts['kind']>
   #advanceTimer: Timer | undefined
   #saveTimer: Timer | undefined
@@ -94,12 +96,16 @@ export class QueueCursor implements LocalReader {
     this.#cursors = cursors
     this.#ports = ports
     this.#cursor = cursor
-    this.#floor = 'stored' in origin ? newest : origin.servedThrough
+    this.#floor = 'stored' in origin ? cursors.unjoinedAfter : origin.servedThrough
     // A crash may have shortened the log, and new entries then reuse the numbers.
     this.#inherited = new FinishedEntries(
       stored?.finished && { ...stored.finished, to: Math.min(stored.finished.to, newest) }
     )
-    for (const pattern of cursor.patterns) this.#begin(pattern, cursor.position)
+    for (const pattern of cursor.patterns) {
+      this.#begin(pattern, cursor.position)
+      this.#patterns.get(pattern)!.start = Math.min(stored?.start ?? 0, cursor.position)
+    }
+    if (stored !== undefined) this.#newFloor = newest
     cursors.attach(Object.assign(cursor, { id: --lastId, local: this, state: 'live' }))
     if (stored !== undefined) cursors.rewind(cursor, cursor.position, true)
   }
@@ -215,7 +221,12 @@ export class QueueCursor implements LocalReader {
     const open = [...this.#open, ...unread].filter((sequence) => sequence <= to).sort((a, b) => a - b)
     const finished = to > position && !this.#isRereading ? { to, open } : undefined
     const idle = this.#ports.hasMembers() ? 0 : this.#c.clock.monotonic() - movedAt
-    return { owner: { ...owner, kind }, patterns, position, idle, finished }
+    const starts = [...this.#patterns.values()].flatMap(({ start, ranges }) => [
+      start,
+      ...ranges.map(({ after }) => after)
+    ])
+    const start = this.#floor > this.#cursors.unjoinedAfter ? 0 : starts.reduce((a, b) => Math.min(a, b), position)
+    return { owner: { ...owner, kind }, patterns, position, idle, finished, start }
   }
 
   /** The group wants the pattern's publications from now on. */
@@ -232,7 +243,8 @@ export class QueueCursor implements LocalReader {
   #begin(pattern: string, after: number): void {
     const current = { pattern, after, read: after, to: OPEN_ENDED }
     const state = this.#patterns.get(pattern)
-    if (state === undefined) this.#patterns.set(pattern, { ranges: [current], current, floor: 0, start: after })
+    if (state === undefined)
+      this.#patterns.set(pattern, { ranges: [current], current, floor: this.#newFloor, start: after })
     else {
       this.#ended.add(state.current)
       this.#ending.delete(state)
@@ -271,7 +283,7 @@ export class QueueCursor implements LocalReader {
     const { view, steady, peerClocks } = this.#c
     const { log } = this.#cursors
     const state = this.#patterns.get(pattern)!
-    const floor = (): number => Math.max(this.#floor, state.floor)
+    const floor = (): number => Math.max(this.#floor, state.floor, delivery === 'at-least-once' ? 0 : log.began)
     if (this.#savedKind !== this.#ports.kind()) this.save()
     if (created === undefined || state.start <= floor() || log.topics.find(pattern).last <= floor()) return
     const sequenceAt = (time: number): number => Math.min(state.start, log.cutAt(time).after)

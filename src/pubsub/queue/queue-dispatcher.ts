@@ -490,7 +490,7 @@ export class QueueDispatcher implements WaySender<string> {
         if (group.acknowledges) this.lost({ queue: name, publisher: self, reason: 'retention', messages: 0, topics })
       }
     }
-    const origin = stored ? { stored } : { servedThrough: this.#servedThrough.get(name) ?? this.#log.log.began }
+    const origin = stored ? { stored } : { servedThrough: this.#servedThrough.get(name) ?? this.#log.unjoinedAfter }
     const cursor: QueueCursor = new QueueCursor(this.#c, this.#log, name, ports, origin)
     const counts = { members: new Set<QueueInterest>(), remoteMembers: new Set<QueueInterest>() }
     const queue: Queue = { name, group, cursor, isDurable: false, ...counts, at: 0, slot: -1 }

@@ -24,6 +24,7 @@ export class ReplicatedWay implements Way {
   readonly ordered: OrderedPublications | undefined
   readonly #topics: ReplicatedTopics | undefined
   readonly #c: WayContext
+  readonly #cursors: Cursors
   readonly #logs: ReaderWay
   /** The open subscriptions whose position the topics group keeps. */
   readonly #held = new Set<ReliableSubscription>()
@@ -32,6 +33,7 @@ export class ReplicatedWay implements Way {
   constructor(context: WayContext, cursors: Cursors, logs: ReaderWay, queuesOf: QueuesOf) {
     const { ordering, replication } = context
     this.#c = context
+    this.#cursors = cursors
     this.#logs = logs
     this.ordered =
       ordering &&
@@ -52,7 +54,7 @@ export class ReplicatedWay implements Way {
   /** Opens a subscription with `durable: 'replicated'`. It reads nothing until it holds its position. */
   subscribe(request: SubscribeRequest): Subscribed {
     const { pattern, options, owner } = request
-    const { emit } = this.#c
+    const { self, emit } = this.#c
     const { topics } = this
     const subscription = new ReliableSubscription(request, this.#c)
     subscription.handOver = (saved) => topics.track(position.release(saved))
@@ -65,6 +67,16 @@ export class ReplicatedWay implements Way {
     const position = topics.positionOf(subscription, options, () => {
       hasWaited = true
       report(false)
+      // The holder may have ended before any publisher heard of it.
+      this.#cursors.park({
+        kind: 'replicated',
+        peer: self,
+        agent: owner,
+        name: options.name!,
+        pattern,
+        seeks: false,
+        idle: 0
+      })
       resolve()
     })
     const reading = position.acquire().then(() => {

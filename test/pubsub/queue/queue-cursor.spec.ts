@@ -264,3 +264,33 @@ describe('a log that a queue group has filled', () => {
     await publish(mesh, range(64), { size, timeout: 1_000 })
   })
 })
+
+describe('a publisher that ends before it has joined', () => {
+  for (const hasMember of [false, true]) {
+    it(`gives a queue group its durable publications once, after a later join (own member: ${hasMember})`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true })
+      const got: unknown[] = []
+      const join = async (i: number) =>
+        (await mesh.nodes[i]!.agent('worker')).subscribe('orders', ({ data }) => void got.push(data), { queue: 'pool' })
+      await (await mesh.nodes[1]!.agent('shop')).publish('orders', 'before the group', { durable: true })
+      await mesh.nodes[1]!.stop()
+      await (await join(0)).ready
+      mesh.partition([0], [1])
+      for (const data of ['first', 'second']) {
+        const node = await mesh.restart(1)
+        await (await node.agent('shop')).publish('orders', data, { durable: true })
+        if (hasMember) await join(1)
+        await mesh.advance(100)
+        await node.stop()
+      }
+      mesh.heal()
+      for (let run = 0; run < 2; run++) {
+        const node = await mesh.restart(1)
+        await node.ready()
+        await mesh.advance(3_000)
+        await node.stop()
+        assert.deepEqual(got.toSorted(), ['first', 'second'])
+      }
+    })
+  }
+})

@@ -92,6 +92,18 @@ describe('queue groups on replicated publications', () => {
     assert.deepEqual(member.got, [1])
   })
 
+  it('report what a cut-off member was owed, if a newer one has created the position', async () => {
+    await using kit = await topicsMesh({ voters: 1, others: 2 })
+    kit.mesh.partition([0, 1, 3], [2])
+    const elder = await kit.subscribe(2, { queue: 'workers' })
+    await kit.publish([0, 1])
+    await kit.mesh.advance(3_000)
+    const newer = await kit.subscribe(3, { queue: 'workers' })
+    kit.mesh.heal()
+    await kit.mesh.advance(20_000)
+    assert.deepEqual([elder.got, newer.got, gaps(elder.errors)], [[], [], [['ERR_GAP', 'late-member', 2]]])
+  })
+
   it('also get ordinary publications', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const member = await kit.subscribe(2, SHARED)

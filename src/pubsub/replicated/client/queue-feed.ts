@@ -13,7 +13,7 @@ import { replicatedGapError } from '../../common/gaps.ts'
 import type { SteadyClock } from '../../common/steady-clock.ts'
 import type { LogStart } from '../../log/log-start.ts'
 import type { QueueSubscription } from '../../queue/queue-subscription.ts'
-import { waitReady } from '../wait-ready.ts'
+import { READY_TIMEOUT_MS, waitReady } from '../wait-ready.ts'
 import { type Locate, locateEnd, locateFrom } from './log-start.ts'
 import { LAST_CALLS_MS, type TopicClient } from './topic-client.ts'
 
@@ -56,6 +56,8 @@ export class QueueFeed {
   #hasCalled: boolean
   /** Set if `ready` has resolved without an answer of the leader. */
   #isLate: boolean
+  /** Set if the member starts by its age, and is older than the members of one deployment differ. */
+  #isOwed = false
 
   constructor(components: QueueFeedComponents) {
     const { clock, client, subscription, durable } = components
@@ -88,7 +90,11 @@ export class QueueFeed {
     const created = steady.now()
     const locate: Locate = (call) => this.#call(call, 0)
     const age = (): number | undefined => (this.#isLate ? steady.now() - created : undefined)
-    const end = (): Promise<Cursor> => locateEnd(locate, age).then(({ after, run }) => ({ after, run }))
+    const end = async (): Promise<Cursor> => {
+      const { after, run } = await locateEnd(locate, age)
+      this.#isOwed = (age() ?? 0) >= READY_TIMEOUT_MS
+      return { after, run }
+    }
     this.#start = await (locateFrom(from, locate) ?? end())
     await this.#pull()
   }
@@ -100,7 +106,7 @@ export class QueueFeed {
   async #pull(): Promise<void> {
     const { subscription, caller, durable } = this.#c
     const start = { after: this.#start?.after, run: this.#start?.run, since: this.#start?.since }
-    const known = { session: this.#session, serial: this.#serial, ...start }
+    const known = { session: this.#session, serial: this.#serial, owed: this.#isOwed, ...start }
     const call = { op: 'pull', ...caller, durable, acknowledges: subscription.acknowledges, ...known } as const
     const reply = await this.#call<PullReply>(call, POLL_MS)
     const { session, serial, after, run, assignments, gap } = reply

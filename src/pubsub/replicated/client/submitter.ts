@@ -58,8 +58,6 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   readonly listeners = new Set<(first: number) => void>()
   readonly #newSession: () => number
   readonly #queuesOf: QueuesOf
-  /** The queue groups of the next call, by pattern and name. */
-  readonly #queues = new Map<string, QueuePattern>()
   readonly #batch = new BatchWriter({ compact: true })
   /** The submissions that wait for room in the log, in order, and their refusals by pattern. */
   readonly #waiting = new Set<Submission>()
@@ -90,16 +88,17 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
     this.enqueue(submission)
   }
 
-  /** Also writes the submissions into `#batch`, and their queue groups into `#queues`. */
+  /** Also writes the submissions into `#batch`. */
   protected nextCall(): Submission[] {
     const [batch, maxItems] = [this.#batch, this.#maxItems]
     this.#maxItems = MAX_ITEMS
     const call: Submission[] = []
+    const queues = new Map<string, QueuePattern>()
     const taken = this.takeWhile((submission) => {
       const { topic, head, rest, size } = submission.publication
       if (this.#refusalOf(topic)) return true
       if (call.length >= maxItems || (call.length > 0 && batch.length + size > CALL_BYTES)) return false
-      if (topic !== call.at(-1)?.publication.topic && !this.#addQueues(topic)) return false
+      if (topic !== call.at(-1)?.publication.topic && !this.#addQueues(queues, topic)) return false
       batch.add(topic, rest, submission.hasOwnId ? OWN_ID : undefined, head)
       return call.push(submission) > 0
     })
@@ -110,11 +109,11 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
     return call
   }
 
-  /** Returns false if the call is full. */
-  #addQueues(topic: string): boolean {
-    const added = this.#queuesOf(topic).filter((one) => !this.#queues.has(one.join(' ')))
-    if (added.length > 0 && this.#queues.size >= CALL_QUEUES) return false
-    for (const one of added) this.#queues.set(one.join(' '), one)
+  /** Adds the topic's queue groups by name and pattern. Returns false if the call is full. */
+  #addQueues(queues: Map<string, QueuePattern>, topic: string): boolean {
+    const added = this.#queuesOf(topic).filter((one) => !queues.has(one.join(' ')))
+    if (added.length > 0 && queues.size >= CALL_QUEUES) return false
+    for (const one of added) queues.set(one.join(' '), one)
     return true
   }
 
@@ -141,17 +140,15 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   protected send(taken: readonly Submission[]): Promise<void> {
     const body = this.#batch.finish()
     this.#batch.clear()
-    const queues = [...this.#queues.values()]
-    this.#queues.clear()
-    const call: Call = {
-      op: 'publish',
-      session: (this.#session ??= this.#newSession()),
-      serial: ++this.#serial,
-      queues
-    }
-    return this.repeat(taken, async (_, progress) =>
-      this.#settleAll(taken, (await this.leader.attempt(call, body, { progress })) as PublishReply)
-    )
+    const call = { op: 'publish', session: (this.#session ??= this.#newSession()), serial: ++this.#serial } as const
+    const topics = new Set(taken.map(({ publication }) => publication.topic))
+    return this.repeat(taken, async (_, progress) => {
+      // This node may hear of a queue group while the call waits for a leader.
+      const known = new Map<string, QueuePattern>()
+      for (const topic of topics) this.#addQueues(known, topic)
+      const queues = [...known.values()]
+      this.#settleAll(taken, (await this.leader.attempt({ ...call, queues }, body, { progress })) as PublishReply)
+    })
   }
 
   #settleAll(taken: readonly Submission[], { first, exceptions, again = [], later = [] }: PublishReply): void {

@@ -325,11 +325,16 @@ export class Consumers {
   /** Where the group starts if it is new. There is a gap if the member's cursor belongs to a log that was replaced. */
   async #startOf(
     key: string,
-    { after, run = 0, since, session }: CallOf<'pull'>
+    { after, run = 0, since, session, owed }: CallOf<'pull'>
   ): Promise<Start & { gap?: Gap | undefined }> {
     const { state, confirm } = this.#term
     const { log } = state.table
-    if (after === undefined || (session === 0 && this.#consumers.has(key))) return {}
+    const consumer = this.#consumers.get(key)
+    if (after === undefined) return {}
+    if (session === 0 && consumer !== undefined) {
+      const messages = owed ? this.reports.skipped(consumer, after) : 0
+      return messages > 0 ? { gap: { reason: 'late-member', messages } } : {}
+    }
     if (log.continues({ after, run })) return { after, since }
     // A leader that has been replaced does not know the later runs.
     await confirm()

@@ -54,6 +54,12 @@ export class PositionReports {
     return { lag: Math.max(0, this.#unread.count(consumer, read).messages - early.size) + open.size, since }
   }
 
+  /** The matching publications between `after` and the consumer's start. */
+  skipped(consumer: Consumer, after: number): number {
+    if (after >= consumer.start) return 0
+    return this.#unread.count(consumer, after).messages - this.#unread.count(consumer, consumer.start).messages
+  }
+
   #recordOf(consumer: Consumer, now: number): PositionRecord {
     const { queue, name, pattern, durable } = consumer
     const { lag, since } = this.unfinished(consumer)

@@ -152,6 +152,13 @@ export class Checker {
           return (isSmall || isVoterFull) && plan.options.durable !== 'replicated'
         return isSmall && (hasLostCursor || this.#records.publications.values().some(wasUnknown))
       }
+      case 'late-member':
+        return this.#records.publications
+          .values()
+          .some(
+            ({ mode, owedTo, known }) =>
+              mode === 'replicated' && owedTo.some((one) => one.plan === plan && !known.includes(one))
+          )
       case 'closed':
         return plan.isGroup ? hasEnded || sessions.some(({ isOpen }) => !isOpen) : on.isStopping
       case 'no-members':
