@@ -104,6 +104,19 @@ describe('queue groups on replicated publications', () => {
     assert.deepEqual([elder.got, newer.got, gaps(elder.errors)], [[], [], [['ERR_GAP', 'late-member', 2]]])
   })
 
+  it('keep their backlog when the clock of the leader steps past the retention', async () => {
+    await using kit = await topicsMesh({ voters: 1 })
+    await (await kit.subscribe(2, SHARED)).subscription.close()
+    await kit.publish([0])
+    kit.mesh.shiftClock(0, 10 * 24 * 3_600_000)
+    await kit.mesh.advance(3_000)
+    kit.mesh.shiftClock(0, -10 * 24 * 3_600_000)
+    await kit.mesh.advance(10_000)
+    const member = await kit.subscribe(2, SHARED)
+    await kit.mesh.advance(2_000)
+    assert.deepEqual([member.got, member.errors], [[0], []])
+  })
+
   it('also get ordinary publications', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const member = await kit.subscribe(2, SHARED)

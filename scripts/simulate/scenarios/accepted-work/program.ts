@@ -109,7 +109,7 @@ export class Program {
     mayFail = false
   ): Promise<Result<T>> {
     const what = `${kind} ${id} of ${process.name}`
-    const mustSucceed = this.isCalm && !mayFail
+    const mustSucceed = this.isCalm && !mayFail && !process.isStopping
     this.calls++
     this.pending.set(what, process)
     this.note(what)

@@ -20,6 +20,8 @@ export class LogClock {
   #last: { readonly time: number; readonly at: number }
   /** The spans of the log's time that no monotonic clock has measured, newest first. `to` is the end of each. */
   readonly #jumps: { readonly to: number; size: number }[] = []
+  /** The first result of `now`. The jump to it is the time without a leader. */
+  #began: number | undefined
 
   /** `inherited` is the time of the earlier leaders' last command. */
   constructor(clock: Clock, inherited: number) {
@@ -35,9 +37,16 @@ export class LogClock {
     const time = Math.max(applied, Math.floor(Math.max(this.#clock.now(), this.#offset + slewed)))
     const size = Math.ceil(time - this.#last.time - (at - this.#last.at))
     this.#last = { time, at }
+    this.#began ??= time
     if (size >= MIN_JUMP_MS && this.#jumps.unshift({ to: time, size }) > MAX_JUMPS)
       this.#jumps[MAX_JUMPS - 1]!.size += this.#jumps.pop()!.size
     return time
+  }
+
+  /** Extends a retention period by the steps of this leader's wall clock within it, which age no publication. */
+  extend(age: number): number {
+    const isWithin = (to: number, total: number): boolean => to > this.#began! && to >= this.#last.time - total
+    return this.#jumps.reduce((total, { to, size }) => (isWithin(to, total) ? total + size : total), age)
   }
 
   /**

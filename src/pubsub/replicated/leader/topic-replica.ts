@@ -54,7 +54,7 @@ export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, 
 
 class TopicProposer extends Proposer<readonly Section[]> {
   /** Set once the table has the time of earlier leaders. */
-  logTime: (() => number) | undefined
+  logClock: LogClock | undefined
   readonly #run: number
   readonly #retention: TopicRetention
   readonly #state: TopicState
@@ -66,6 +66,11 @@ class TopicProposer extends Proposer<readonly Section[]> {
     this.#state = state
   }
 
+  /** The age at which publications are evicted, in the log's time. */
+  get age(): number {
+    return this.logClock?.extend(this.#retention.age) ?? this.#retention.age
+  }
+
   commit(sections: readonly Section[]): Promise<unknown> {
     const size = sections.reduce((sum, section) => sum + sizeOf(section), 0)
     if (sections.length > 0) this.addSection(sections, 0, size)
@@ -73,9 +78,12 @@ class TopicProposer extends Proposer<readonly Section[]> {
   }
 
   protected encode(now: number, sections: readonly (readonly Section[])[], size: number): Uint8Array {
-    const time = this.logTime?.() ?? now
+    const time = this.logClock?.now(this.#state.table.log.time) ?? now
     const all = this.#state.isUpgraded ? sections.flat() : [UPGRADE, ...sections.flat()]
-    return encodeCommand({ time, run: this.#run, retention: this.#retention, sections: all }, size)
+    return encodeCommand(
+      { time, run: this.#run, retention: { ...this.#retention, age: this.age }, sections: all },
+      size
+    )
   }
 }
 
@@ -109,8 +117,7 @@ class Leadership implements Leader<Call> {
   ) {
     const { retention, messageBytes } = components.limits
     const queueBytes = Math.max(MIN_QUEUE_BYTES, 4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
-    const logClock = new LogClock(components.clock, state.table.log.time)
-    proposer.logTime = () => logClock.now(state.table.log.time)
+    const logClock = (proposer.logClock = new LogClock(components.clock, state.table.log.time))
     const term: Term = (this.#term = {
       ...components,
       state,
@@ -128,7 +135,7 @@ class Leadership implements Leader<Call> {
         holds: new MemoryBudget(HOLD_BYTES)
       },
       checkLeading,
-      logTime: proposer.logTime,
+      logTime: () => logClock.now(state.table.log.time),
       refusal: (bytes, owned) => proposer.refusal(state, bytes, owned),
       reserveLeft: () => proposer.disks.reserveLeft(state),
       letterRoom: () => proposer.disks.maxInTable,
@@ -218,11 +225,11 @@ class Leadership implements Leader<Call> {
 
   /** Replicas never read their clocks, so a command must tell them that a publication is old enough. */
   #tick(): void {
-    const { clock, state, logTime, limits } = this.#term
+    const { clock, state, logTime } = this.#term
     const time = logTime()
     this.consumers.tick()
     this.#evictor.check()
-    if (time - state.table.log.oldestTime >= limits.retention.age && clock.monotonic() >= this.#evictAt) {
+    if (time - state.table.log.oldestTime >= this.#proposer.age && clock.monotonic() >= this.#evictAt) {
       this.#evictAt = clock.monotonic() + EVICTION_MS
       this.#proposer.tick().catch(() => {})
     }

@@ -141,8 +141,13 @@ export class Checker {
         return publishers.some((one) => one.hasCrashed || (one.isStopping && one.wasFullBetween(0, now)))
       case 'evicted':
       case 'retention': {
-        const wasUnknown = ({ by, owedTo, known }: Publication): boolean =>
-          publishers.includes(by) && owedTo.some((reader) => reader.plan === plan && !known.includes(reader))
+        // A position may exist, and be owed publications, although none of its subscriptions has become ready.
+        const wasUnknown = ({ by, topic, calledAt, owedTo, known }: Publication): boolean =>
+          publishers.includes(by) &&
+          sessions.some(({ reader, openedAt }) => {
+            const isOwed = owedTo.includes(reader) || (plan.isLasting && openedAt < calledAt && matches(plan, topic))
+            return isOwed && !known.includes(reader)
+          })
         // Only the cursors of lasting readers outlive their publisher's process, or a minute of silence.
         const hasLostCursor = !plan.isLasting && (hasEnded || wasAbsent)
         const isSmall = this.#program.plan.retention !== undefined
