@@ -126,7 +126,8 @@ class Mesh {
     const after = await this.usage()
     await this.each((host) => host.profile())
     const cpuSeconds = after.cpuSeconds - before.cpuSeconds
-    console.error(`    ${figure(cpuSeconds)} CPU s, ${figure(after.peakMiB)} peak MiB, ${after.dials} dials so far`)
+    const connections = `${figure(after.connections / this.size)} connections/node, ${after.dials} dials so far`
+    console.error(`    ${figure(cpuSeconds)} CPU s, ${figure(after.peakMiB)} peak MiB, ${connections}`)
     return { seconds, cpuSeconds }
   }
 
