@@ -126,7 +126,7 @@ export interface LocateReply extends Cursor {
 
 /** Publications that a reader can no longer get. `messages` may include other topics. */
 export interface Gap {
-  readonly reason: 'evicted' | 'replaced' | 'lost' | 'late-member'
+  readonly reason: 'evicted' | 'replaced' | 'lost' | 'late-member' | 'no-members'
   readonly messages: number
 }
 

@@ -40,7 +40,7 @@ import { OrphanAnnouncer } from './orphan-announcer.ts'
 import { votersMismatch } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaManager, type ReplicaManagerComponents } from './replica/replica-manager.ts'
-import { groupEntry, isPublication } from './total-order/sequences.ts'
+import { groupEntry } from './total-order/sequences.ts'
 import type { OrderingClient, OrderingGroups } from './total-order/types.ts'
 import type { ConsensusGroup, ConsensusOptions, ConsensusStatus, ControlPlaneStatus, ElectionAgent } from './types.ts'
 import { type HeldGroup, VoterSurvey } from './voter-survey.ts'
@@ -338,7 +338,7 @@ export class ConsensusGroups implements OrderingGroups {
   ): Promise<Replica> {
     const { self, rng, settings } = this.#components
     const sequences = new Sequences()
-    if (name === CONTROL_PLANE) sequences.onKey = (key) => void (isPublication(key) && this.#readers.announce())
+    if (name === CONTROL_PLANE && !clientOnly) await this.#readers.follow(sequences, this.#components.store())
     const options = {
       voters,
       learners,

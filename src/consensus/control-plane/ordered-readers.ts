@@ -2,7 +2,9 @@
 
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
-import { groupEntry } from '../total-order/sequences.ts'
+import type { Store } from '../../storage/types.ts'
+import type { Sequences } from '../core/state/sequences.ts'
+import { groupEntry, isPublication } from '../total-order/sequences.ts'
 import { CONTROL_PLANE } from './names.ts'
 
 export interface OrderedReadersComponents {
@@ -47,12 +49,26 @@ export class OrderedReaders {
 
   request(): void {
     if (this.#timer !== undefined || this.isReady) return
-    this.announce()
+    this.#announce()
     this.#poll(this.#components.clock.monotonic() + MAX_WAIT_MS)
   }
 
-  /** Asks the other nodes to open the control plane, and does not wait for them. */
-  announce(): void {
+  /**
+   * Announces the request once the replica has applied a publication. A voter that restarts applies its log only after an
+   * election, so it also stores the fact. A subscriber that joined before that would take the whole log for new.
+   */
+  async follow(sequences: Sequences, store: Store): Promise<void> {
+    let isStored = (await store.get(PUBLISHING_KEY)) !== undefined
+    if (isStored) this.#announce()
+    sequences.onKey = (key) => {
+      if (isStored || !isPublication(key)) return
+      isStored = true
+      store.writeLater([{ key: PUBLISHING_KEY, value: new Uint8Array() }])
+      this.#announce()
+    }
+  }
+
+  #announce(): void {
     if (this.#isAnnounced) return
     this.#isAnnounced = true
     this.#components.membership.set(PUBLISHING_KEY, true)

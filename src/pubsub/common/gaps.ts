@@ -65,7 +65,8 @@ export function replicatedGapError({ reason, messages }: Gap): MeshError {
   const problem = {
     evicted: `Up to ${messages} replicated publications were evicted before they were read. Read them sooner, or raise limits.topicRetention and limits.topicBytes on the voters.`,
     lost: `Up to ${messages} replicated publications are lost on every voter, after damage to a disk or a recovery.`,
-    'late-member': `Up to ${messages} replicated publications were stored while this member could reach neither the voters nor their publishers, and a newer member has started the group after them.`,
+    'no-members': `Up to ${messages} replicated publications were dropped, because the queue group had no member for too long. Use durable: 'replicated' to keep them.`,
+    'late-member': `Up to ${messages} replicated publications were stored while this member could not reach the voters, and a newer member has started the group after them.`,
     replaced:
       "The control plane's data was lost, recovered or restored from a backup, so replicated publications may be missing or repeated."
   }[reason]

@@ -14,6 +14,8 @@ interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
   readonly topics: Set<string>
   /** The peer that has passed it on, because its own members could not take it. */
   from?: string | undefined
+  /** It is sent a second time. A member that closes because of the gap must not make it return for ever. */
+  isRepeat?: boolean
   /** Monotonic ms of the latest loss. */
   at: number
 }
@@ -39,14 +41,16 @@ export class QueueLosses {
     this.#send = send
   }
 
-  add({ queue, publisher, reason, messages, topics }: Missed, now: number, from?: string): void {
+  add({ queue, publisher, reason, messages, topics }: Missed, now: number, from?: string): Loss {
     const key = `${reason} ${publisher} ${queue}`
     const loss: Loss = this.#losses.get(key) ?? { queue, publisher, reason, messages: 0, topics: new Set(), at: now }
     this.#losses.set(key, loss)
     loss.messages = Math.min(loss.messages + messages, Number.MAX_SAFE_INTEGER)
     loss.at = now
     loss.from = from
+    loss.isRepeat = false
     for (const topic of topics) if (loss.topics.size < MAX_MISSED_TOPICS) loss.topics.add(topic)
+    return loss
   }
 
   /** Reports the losses that have a member. The others go to the first of the `heirs` that takes them. */
@@ -54,7 +58,7 @@ export class QueueLosses {
     this.#sent = this.#sent.filter(({ notice, peer, at }) => {
       if (now - at >= TRANSIT_MS) return false
       if (this.#peersFor(notice).includes(peer)) return true
-      this.add(notice, now)
+      this.add(notice, now).isRepeat = true
       return false
     })
     for (const [key, loss] of this.#losses) {
@@ -68,7 +72,7 @@ export class QueueLosses {
       const isExpired = now - loss.at > EXPIRY_MS
       const peer = isExpired ? undefined : candidates.values().find((one) => this.#send(one, notice))
       if (isExpired || peer !== undefined) this.#losses.delete(key)
-      if (peer !== undefined && peer !== this.#self) this.#sent.push({ notice, peer, at: now })
+      if (peer !== undefined && peer !== this.#self && !loss.isRepeat) this.#sent.push({ notice, peer, at: now })
     }
   }
 

@@ -31,6 +31,8 @@ describe('the notice of a queue group’s loss', () => {
       losses.flush(0)
       members.add('second').delete('first')
       losses.flush(leftAt)
+      members.add('third').delete('second')
+      losses.flush(leftAt + 1)
       assert.deepEqual(told, expected)
     })
   }

@@ -117,6 +117,27 @@ describe('queue groups on replicated publications', () => {
     assert.deepEqual([member.got, member.errors], [[0], []])
   })
 
+  it('tell the next member what was dropped with an expired position [slow]', async () => {
+    await using kit = await topicsMesh({ voters: 1 })
+    await (await kit.subscribe(2, { queue: 'workers' })).subscription.close()
+    await kit.publish([0, 1])
+    await kit.mesh.advance(11 * 60_000)
+    const member = await kit.subscribe(2, { queue: 'workers' })
+    await kit.mesh.advance(2_000)
+    assert.deepEqual([member.got, gaps(member.errors)], [[], [['ERR_GAP', 'no-members', 2]]])
+  })
+
+  it('keep a position without members when the clock of the leader steps', async () => {
+    await using kit = await topicsMesh({ voters: 1 })
+    await (await kit.subscribe(2, { queue: 'workers' })).subscription.close()
+    await kit.publish([0])
+    kit.mesh.shiftClock(0, 11 * 60_000)
+    await kit.mesh.advance(3_000)
+    const member = await kit.subscribe(2, { queue: 'workers' })
+    await kit.mesh.advance(2_000)
+    assert.deepEqual([member.got, member.errors], [[0], []])
+  })
+
   it('also get ordinary publications', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const member = await kit.subscribe(2, SHARED)

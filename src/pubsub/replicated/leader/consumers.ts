@@ -30,6 +30,7 @@ import type { QueueGroupStatus } from '../../core/queue-types.ts'
 import { memberKey } from '../../queue/core/queue-group.ts'
 import { type Consumer, consumerKey, entrySize, finishedOf } from '../core/topic-table.ts'
 import { cursorKey, encodeCursor } from '../cursors.ts'
+import { ExpiredBacklogs } from './expired-backlogs.ts'
 import { HeldCalls } from './held-calls.ts'
 import { MemberLeases, peerOf } from './member-leases.ts'
 import { groupOf, OWNERS, type Ownership, ownerEntries, ownershipOf, payerOf } from './position-owners.ts'
@@ -72,6 +73,7 @@ export class Consumers {
   readonly #dispatchers = new Set<SharedQueue>()
   readonly #queues = new Map<string, SharedQueue>()
   readonly #changing = new Map<string, { readonly lock: Limiter; users: number }>()
+  readonly #expired = new ExpiredBacklogs()
   readonly #released = new BoundedSet<string>(MAX_RELEASED)
   /** The members that may still work on what an earlier leader gave them. */
   readonly #inherited: Set<string>
@@ -306,7 +308,7 @@ export class Consumers {
     const caller = this.#identify(peer, call)
     const { key, member } = caller
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
-    const { gap, ...start } = await this.#startOf(key, call)
+    const { gap: startGap, ...start } = await this.#startOf(caller, call)
     if (!this.#isAttached(caller) || this.#changing.has(key)) {
       await this.#change(key, async () => {
         if (!this.#isAttached(caller)) await this.#join(peer, caller, call, call.durable, start)
@@ -318,24 +320,29 @@ export class Consumers {
     if (!consumer?.members.has(member) || this.#released.has(member))
       throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     this.#leases.renew(member, isWanted)
+    const dropped = call.acknowledges ? this.#expired.gapFor(member, consumer, this.#term.logTime()) : undefined
+    const gap = startGap ?? (call.session === 0 ? dropped : undefined)
     const reply = await this.#queueOf(consumer).pull(key, peer, call)
     return gap === undefined ? reply : { ...reply, gap }
   }
 
-  /** Where the group starts if it is new. There is a gap if the member's cursor belongs to a log that was replaced. */
+  /**
+   * Where the group starts if it is new. There is a gap if the member's cursor belongs to a log that was replaced, or if
+   * another member has started the group after it.
+   */
   async #startOf(
-    key: string,
+    caller: Caller,
     { after, run = 0, since, session, owed }: CallOf<'pull'>
   ): Promise<Start & { gap?: Gap | undefined }> {
     const { state, confirm } = this.#term
     const { log } = state.table
-    const consumer = this.#consumers.get(key)
-    if (after === undefined) return {}
-    if (session === 0 && consumer !== undefined) {
-      const messages = owed ? this.reports.skipped(consumer, after) : 0
-      return messages > 0 ? { gap: { reason: 'late-member', messages } } : {}
+    const consumer = this.#consumers.get(caller.key)
+    if (after === undefined || (session === 0 && consumer !== undefined && !owed)) return {}
+    if (log.continues({ after, run })) {
+      const isJoining = session === 0 || !this.#isAttached(caller)
+      const messages = consumer && isJoining ? this.reports.skipped(consumer, after) : 0
+      return messages > 0 ? { gap: { reason: 'late-member', messages } } : { after, since }
     }
-    if (log.continues({ after, run })) return { after, since }
     // A leader that has been replaced does not know the later runs.
     await confirm()
     return log.resume({ after, run }, () => false)
@@ -459,15 +466,17 @@ export class Consumers {
   }
 
   #expire(consumer: Consumer): void {
-    const { state, logTime, limits, emit } = this.#term
+    const { state, logTime, extend, limits, emit } = this.#term
     const { key, queue, durable, changedAt } = consumer
     const isNeedless = isReservation(consumer) && isTakenOver(state.table, consumer)
-    const isKept = durable || logTime() - changedAt < limits.queue.retention || this.#isNeededByWider(consumer)
+    const isKept = durable || logTime() - changedAt < extend(limits.queue.retention) || this.#isNeededByWider(consumer)
     if (isKept && !isNeedless) return
     const messages = isNeedless ? 0 : this.reports.unfinished(consumer).lag
     this.#change(key, async () => {
       await this.#detach({ key, member: '' }, false, true)
-      if (messages > 0) emit({ kind: 'queue-dropped', queue, reason: 'no-members', messages })
+      if (messages === 0) return
+      emit({ kind: 'queue-dropped', queue, reason: 'no-members', messages })
+      this.#expired.add(consumer, messages, logTime())
     }).catch(() => {})
   }
 

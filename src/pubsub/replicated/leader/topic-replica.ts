@@ -136,6 +136,7 @@ class Leadership implements Leader<Call> {
       },
       checkLeading,
       logTime: () => logClock.now(state.table.log.time),
+      extend: (age) => logClock.extend(age),
       refusal: (bytes, owned) => proposer.refusal(state, bytes, owned),
       reserveLeft: () => proposer.disks.reserveLeft(state),
       letterRoom: () => proposer.disks.maxInTable,

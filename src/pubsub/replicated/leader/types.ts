@@ -55,6 +55,8 @@ export interface Term
   addLetter(consumer: Consumer, publication: StoredPublication, failure: LetterFailure): Section[]
   /** The time that a command would get now. Compare the table's times with it, not with the wall clock. */
   logTime(): number
+  /** See `LogClock.extend`. */
+  extend(age: number): number
   /** Says why the voters' disks cannot take `bytes` more of publications, if so. Throws `ERR_OVERLOADED`. */
   refusal(bytes: number, owned?: () => number): MeshError | undefined
   /** See `VoterDisks.reserveLeft`. */

@@ -69,13 +69,12 @@ export class OrderedFeed implements Settling {
    * If `awaited` is false, publications ordered during startup are read too. `start` replaces the end of the log as the
    * default first index. Rejects with `ERR_STORAGE`.
    */
-  async read(group: string, awaited = true, start?: Promise<number>): Promise<void> {
+  async read(group: string, awaited = true, start?: number): Promise<void> {
     const { clock, ordering, subscription, cursors, fromStart } = this.#c
     const client = ordering.groups.find(group)
     if (client === undefined || this.#readers.has(group)) return
     this.#readers.set(group, undefined)
     const [known, isFromStart] = await Promise.all([cursors?.load(group), fromStart])
-    const from = known !== undefined ? known.position + 1 : isFromStart ? 1 : await start
     if (this.#closed) return
     this.#marks.set(group, known?.mark)
     this.#finished.set(group, new FinishedEntries(known?.finished))
@@ -90,7 +89,7 @@ export class OrderedFeed implements Settling {
       clock,
       client,
       awaited,
-      from,
+      from: known === undefined ? (isFromStart ? 1 : start) : known.position + 1,
       open: () => !subscription.full,
       begins: (next) => {
         this.#progress.set(group, new CompletionCursor(next))

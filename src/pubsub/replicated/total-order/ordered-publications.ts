@@ -4,7 +4,6 @@ import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { encodeAcknowledgement } from '../../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
 import { atMost } from '../../../base/deadline.ts'
-import type { OrderedPublication } from '../../../consensus/total-order/sequence-reader.ts'
 import { groupEntry } from '../../../consensus/total-order/sequences.ts'
 import type { PublishResult } from '../../../messaging/types.ts'
 import type { PublicationOrdering } from '../../common/ordered-types.ts'
@@ -40,7 +39,6 @@ export class OrderedPublications {
       local,
       stats,
       emit,
-      timeOf: (publication) => this.#timeOf(publication),
       linger: limits.log.cursor,
       count: (topic) => local.matching(topic).length + reliableLocal.matching(topic).length,
       acknowledge: (publisher, token, subscribers) => this.#acknowledge(publisher, token, subscribers)
@@ -96,15 +94,6 @@ export class OrderedPublications {
       coalescer.note(`unread ${group} ${peer}`, 0, (frames) =>
         emit({ kind: 'undelivered', peer, reason: `the peer has not opened the group ${group}`, frames })
       )
-    }
-  }
-
-  #timeOf({ bytes, publisher }: OrderedPublication): number {
-    try {
-      return Date.parse(this.#components.codec.header(bytes, publisher).time ?? '')
-    } catch {
-      // A subscription reports the malformed publication, if it reads it.
-      return Number.NaN
     }
   }
 

@@ -3,7 +3,7 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
-import { atMost, withDeadline } from '../../../base/deadline.ts'
+import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { type Sequenced, SequenceReader } from '../../../consensus/total-order/sequence-reader.ts'
 import { topicOf } from '../../../consensus/total-order/sequences.ts'
@@ -17,14 +17,15 @@ import type { LocalSubscriptions } from '../../subscription/local-subscriptions.
 import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { LocalSubscription } from '../../subscription/subscription.ts'
 import { OrderedCursors } from '../cursors.ts'
-import { READY_TIMEOUT_MS, waitReady } from '../wait-ready.ts'
-import { LateStart, type LateStartComponents } from './late-start.ts'
+import { waitReady } from '../wait-ready.ts'
 import { OrderedFeed } from './ordered-feed.ts'
 
 /** How much longer `ready` waits for a late group. */
 const LATE_TIMEOUT_MS = 3_000
+/** No publication precedes this index. Unlike a reader from index 1, a reader from here reports what was compacted. */
+const WHOLE_LOG = 2
 
-export interface OrderedSubscriptionsComponents extends Pick<LateStartComponents, 'timeOf'> {
+export interface OrderedSubscriptionsComponents {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly local: LocalSubscriptions<LocalSubscription>
@@ -49,9 +50,11 @@ export class OrderedSubscriptions {
   readonly #all = new Map<OpenSubscription, Map<string, () => Promise<void>>>()
   /** The subscriptions whose `ready` can no longer report a late group. */
   readonly #ready = new WeakSet<OpenSubscription>()
-  /** In wall-clock ms. */
-  readonly #created = new WeakMap<OpenSubscription, number>()
-  #lateStart: LateStart | undefined
+  /**
+   * The at-least-once subscriptions that became ready before the control plane was known to have ordered a publication.
+   * Their node may be away when it does, and open it late, so they read its whole log.
+   */
+  readonly #predating = new WeakSet<OpenSubscription>()
   #stopped = false
 
   constructor(parts: OrderedSubscriptionsComponents) {
@@ -75,7 +78,6 @@ export class OrderedSubscriptions {
       else lateGroups.set(group, started)
     }
     this.#all.set(subscription, lateGroups)
-    this.#created.set(subscription, clock.now())
     if (subscription.paced) {
       const cursors = storage && new OrderedCursors(storage, subscription.owner, name!)
       const parts = { clock, ordering, subscription, cursors, linger, late, emit }
@@ -99,6 +101,7 @@ export class OrderedSubscriptions {
   async started(subscription: OpenSubscription): Promise<void> {
     const { pattern, signal } = subscription
     this.#ready.add(subscription)
+    if (subscription.acknowledges && !this.#c.ordering.groups.mayOrder(CONTROL_PLANE)) this.#predating.add(subscription)
     const waits = Array.from(this.#all.get(subscription) ?? [], ([group, started]) => {
       // No node publishes in total order now, but one may begin before the group answers.
       if (!this.#c.ordering.groups.mayOrder(group)) return this.#feeds.get(subscription)?.startAtFirst(group)
@@ -127,20 +130,15 @@ export class OrderedSubscriptions {
 
   async #opened(group: string): Promise<void> {
     if (this.#all.size === 0 || this.#stopped) return
-    const { clock, ordering, timeOf } = this.#c
-    const end = Promise.withResolvers<number>()
-    const shared = waitReady(this.#share(group, false, end.resolve).ready, clock, () => {})
-    const startOf = (subscription: OpenSubscription): Promise<number> | undefined => {
-      if (group !== CONTROL_PLANE || !subscription.acknowledges || !this.#ready.has(subscription)) return undefined
-      this.#lateStart ??= new LateStart({ clock, client: ordering.groups.find(group)!, timeOf }, end.promise)
-      return this.#lateStart.of(this.#created.get(subscription)!)
-    }
+    const shared = waitReady(this.#share(group, false).ready, this.#c.clock, () => {})
     // A failed cursor write is retried with the next publication.
-    const feeds = Array.from(this.#feeds, ([subscription, feed]) => feed.read(group, false, startOf(subscription)))
-    await Promise.all([shared, atMost(Promise.allSettled(feeds), clock, READY_TIMEOUT_MS)])
+    const feeds = Array.from(this.#feeds, ([subscription, feed]) =>
+      feed.read(group, false, group === CONTROL_PLANE && this.#predating.has(subscription) ? WHOLE_LOG : undefined)
+    )
+    await Promise.allSettled([shared, ...feeds])
   }
 
-  #share(group: string, awaited = true, begins: (next: number) => void = () => {}): SequenceReader {
+  #share(group: string, awaited = true): SequenceReader {
     let reader = this.#shared.get(group)
     if (reader !== undefined) return reader
     const { clock, ordering, local, emit } = this.#c
@@ -150,7 +148,7 @@ export class OrderedSubscriptions {
       from: undefined,
       awaited,
       open: () => true,
-      begins,
+      begins: () => {},
       deliver: (sequenced) => this.#deliver(sequenced),
       missing: (missing) => {
         const topic = topicOf(missing.sequence)
@@ -166,7 +164,6 @@ export class OrderedSubscriptions {
   #stopShared(): void {
     for (const reader of this.#shared.values()) reader.stop()
     this.#shared.clear()
-    this.#lateStart?.stop()
   }
 
   #deliver({ number, publication }: Sequenced): void {
