@@ -150,8 +150,11 @@ export class Lifecycle {
     )
   }
 
-  /** Stops taking work, and resolves when all accepted work is done and all sends have left or are acknowledged. */
-  async drained(): Promise<void> {
+  /**
+   * Stops taking work, and resolves when all accepted work is done and all sends have left or are acknowledged.
+   * The caller waits for `timeout` ms.
+   */
+  async drained(timeout: number): Promise<void> {
     const services = this.#services
     const handOvers = (services.platform.gateways ?? []).flatMap((gateway) => gateway.handOver?.() ?? [])
     if (handOvers.length > 0) await Promise.all(handOvers)
@@ -162,7 +165,7 @@ export class Lifecycle {
     this.#readiness.stopping()
     services.pubsub.flush()
     // Started early so that a slow handler cannot use up their time, and awaited last for what handlers add.
-    void services.pubsub.drained()
+    void services.pubsub.drained(timeout)
     void services.gossip.drained()
     void services.gossip.maps.drained()
     await Promise.allSettled([

@@ -336,7 +336,9 @@ export class MeshNode implements Node {
       // A transfer gets as long as a running handler would.
       const latest = given === undefined ? clock.monotonic() + DRAIN_TIMEOUT_MS - timeout : Number.NEGATIVE_INFINITY
       const movedAt = (): number => Math.min(latest, this.#lifecycle.movedAt)
-      await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining, movedAt, signal }).catch(() => {})
+      await withDeadline(this.#lifecycle.drained(forDraining), clock, { timeout: forDraining, movedAt, signal }).catch(
+        () => {}
+      )
     }
     // A start in progress must also notice the stop and release its resources.
     const failure = await withDeadline(

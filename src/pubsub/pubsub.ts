@@ -253,18 +253,19 @@ export class PubSub {
     return { ...structuredClone(this.context.stats), retained: Math.max(0, newest - first + 1) }
   }
 
-  /** Whether a member of a queue group is working on a message. */
+  /** Whether a subscription here is working on a message, or a queue group on a stored backlog of this node. */
   get busy(): boolean {
-    return this.#drain.busy
+    return this.#drain.busy || this.#queue.dispatcher.isServing
   }
 
   /**
    * Begins a graceful stop: queue group members here take no more work from other nodes. May be called again.
    * Resolves when connected subscribers have received what this node published and its queue group members are idle.
    * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never
-   * rejects.
+   * rejects. The `timeout` of the first call is how long the stop may take, in ms.
    */
-  drained(): Promise<void> {
+  drained(timeout = 0): Promise<void> {
+    this.#queue.dispatcher.beginStop(timeout)
     return this.#drain.run()
   }
 

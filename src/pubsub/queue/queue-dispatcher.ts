@@ -72,6 +72,8 @@ interface QueueRoute {
 const TICK_MS = 500
 /** ms for which a stopping publisher lets members pull before it splits the rest among them. */
 const HANDOVER_DELAY_MS = 1_000
+/** It leaves a stored backlog to its next process once no member has finished an entry for this many ms. */
+const MAX_PULL_PAUSE_MS = 3_000
 /** Bounds the groups that other nodes' reports of vacancies can create. */
 const MAX_GROUPS = 4_096
 /** No more fit into a membership entry. */
@@ -126,6 +128,7 @@ export class QueueDispatcher implements WaySender<string> {
   /** The groups that have asked for a dispatch before the next tick, by purpose and name. */
   readonly #wakeUps = new Map<string, Timer>()
   #handoverAt: number | undefined
+  #assignUntil: number | undefined
   #stopped = false
   #lostByClosing = 0
   #unstoredLetters = 0
@@ -359,6 +362,21 @@ export class QueueDispatcher implements WaySender<string> {
     return Array.from(this.#queues, ([name, { group }]) => [name, group.status(this.#c.clock.monotonic())])
   }
 
+  /** Whether other nodes are working off a stored backlog. A short-lived publisher that did not wait would never be rid of it. */
+  get isServing(): boolean {
+    const now = this.#c.clock.monotonic()
+    return this.#active.values().some((queue) => queue.group.waiting > 0 && this.#isServed(queue, now))
+  }
+
+  #isServed({ group, remoteMembers }: Queue, now: number): boolean {
+    return this.isStored && group.acknowledges && remoteMembers.size > 0 && group.stalledFor(now) < MAX_PULL_PAUSE_MS
+  }
+
+  /** A stored backlog is assigned for half of the stop's `timeout`. The other half lets the members finish. */
+  beginStop(timeout: number): void {
+    this.#assignUntil ??= this.#c.clock.monotonic() + timeout / 2
+  }
+
   /** Advances the handover of a stopping node. Returns the number of publications that members have yet to confirm. */
   drain(): number {
     const { clock, outbound, view } = this.#c
@@ -366,8 +384,9 @@ export class QueueDispatcher implements WaySender<string> {
     this.#handoverAt ??= now + HANDOVER_DELAY_MS
     let remaining = this.#unstoredLetters
     let mayLose = false
-    for (const { group, cursor } of this.#queues.values()) {
-      const isPulling = now < this.#handoverAt
+    for (const queue of this.#queues.values()) {
+      const { group, cursor } = queue
+      const isPulling = now < this.#handoverAt || (now < (this.#assignUntil ?? 0) && this.#isServed(queue, now))
       // Members keep a handover only in memory, so entries are safer on disk.
       if (!isPulling && this.isStored && group.acknowledges) group.retainEntries()
       const left = group.waiting > 0 && isPulling ? group.waiting : group.handOver(now, this.#c.self, this.isStored)
@@ -444,6 +463,7 @@ export class QueueDispatcher implements WaySender<string> {
       isTransferring: (peer) => this.#isTransferring(peer),
       batchBytes: (peer) => this.#batchBytes(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
+      isJoined: () => membership.isJoined,
       isSteady: (peer) => this.#c.links.reconnections!.isSteady(peer),
       takesOrphans: (...orphan) => this.orphans.isTakenBy(...orphan),
       dropped: (item, reason) => {

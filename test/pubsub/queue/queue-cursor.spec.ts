@@ -137,7 +137,8 @@ describe('the queue group of a publisher with a disk', () => {
 
   for (const [count, gaps] of [
     [10, 0],
-    [40, 1]
+    [40, 0],
+    [400, 1]
   ] as const) {
     it(`reports ${gaps} gaps if it stays away after a stop during ${count} publications`, async () => {
       await using mesh = await createMesh({ nodes: 2, disks: true })
@@ -291,6 +292,27 @@ describe('a publisher that ends before it has joined', () => {
         await node.stop()
         assert.deepEqual(got.toSorted(), ['first', 'second'])
       }
+    })
+  }
+})
+
+describe('a stopping publisher with a disk', () => {
+  for (const [count, isFinished] of [
+    [100, true],
+    [600, false]
+  ] as const) {
+    it(`serves a working member for half of its timeout, and repeats nothing (${count} publications)`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true })
+      const got: number[] = []
+      const work = ({ data }: { data: number }) => mesh.sleep(50).then(() => void got.push(data))
+      await (await mesh.nodes[0]!.agent('worker')).subscribe('orders', work, { queue: 'pool' }).ready
+      const shop = await mesh.nodes[1]!.agent('shop')
+      await Promise.all(range(count).map((data) => shop.publish('orders', data, { durable: true })))
+      await mesh.nodes[1]!.stop()
+      assert.deepEqual([got.length >= 100, got.length === count], [true, isFinished])
+      await mesh.restart(1)
+      await mesh.advance(30_000)
+      assert.deepEqual(sorted(got), range(count))
     })
   }
 })

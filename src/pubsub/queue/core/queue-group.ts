@@ -32,6 +32,8 @@ export interface QueueGroupPorts {
   batchBytes?(peer: string): number
   /** Whether this node has contact with no other node, so that its own network may be down. */
   isolated(): boolean
+  /** False while this node cannot know the members yet. */
+  isJoined?(): boolean
   /** Whether an absent member's work may move to the peer. */
   isSteady?(peer: string): boolean
   /** Whether the peer's members take the orphans of that publisher. */
@@ -168,8 +170,13 @@ export class QueueGroup {
   status(now: number): QueueGroupStatus {
     const members = [...this.#members.values().filter(({ removeAt }) => removeAt === undefined)]
     const ejected = members.filter((member) => this.#isEjected(member, now)).length
-    const stalledFor = this.waiting > 0 ? now - this.#progressAt : 0
+    const stalledFor = this.stalledFor(now)
     return { active: members.length - ejected, ejected, stalledFor, isFailing: this.#isFailing(now) }
+  }
+
+  /** For how long the backlog has not moved. */
+  stalledFor(now: number): number {
+    return this.waiting > 0 ? now - this.#progressAt : 0
   }
 
   #isFailing(now: number): boolean {
@@ -752,7 +759,8 @@ export class QueueGroup {
       const oldest = vacancy && this.#backlog.first(pattern)
       return oldest !== undefined && !this.serves(oldest.topic)
     }
-    if (this.#backlog.lengthOf(VACANT_LANE) > 0 || this.#busy.values().some(isUnserved)) return 'no-members'
+    if (this.#backlog.lengthOf(VACANT_LANE) > 0 || this.#busy.values().some(isUnserved))
+      return this.#ports.isJoined?.() === false ? undefined : 'no-members'
     if (this.acknowledges && this.#isFilledTo(1)) return 'backlog-full'
     return this.waiting > 0 && now - this.#progressAt >= STALL_LIMIT_MS ? 'no-progress' : undefined
   }

@@ -81,8 +81,8 @@ export class Checker {
     const keepers = new Set([session.process])
     if (plan.isGroup && publication.mode !== 'replicated')
       for (const one of program.processes) if (one.storage === publication.by.storage) keepers.add(one)
-    if (plan.options.durable === 'replicated' || publication.mode === 'replicated')
-      for (const one of program.processes) if (this.#isVoter(one)) keepers.add(one)
+    const isOnVoter = plan.options.durable === 'replicated' || publication.mode === 'replicated'
+    if (isOnVoter) for (const one of program.processes) if (this.#isVoter(one)) keepers.add(one)
     const until = (finishedAt ?? program.now) + SPREAD_MS
     const isLost = (one: Process): boolean =>
       // An assignment may still be on its way when its publisher crashes.
@@ -91,7 +91,7 @@ export class Checker {
     const isAway = (one: Process): boolean =>
       one.sleptBetween(at - SPREAD_MS, until) ||
       (one.stoppingAt + DRAIN_MS >= at - SPREAD_MS && one.stoppingAt + DRAIN_MS <= Math.min(until, one.stoppedAt)) ||
-      (one !== session.process && plan.options.durable === 'replicated' && this.#wasDown(one, at, until))
+      (one !== session.process && isOnVoter && this.#wasDown(one, at, until))
     return (
       program.excuse('unsaved-progress', keepers.values().some(isLost)) ||
       program.excuse('unheard-progress', plan.isShared && keepers.values().some(isAway))
