@@ -120,7 +120,7 @@ export class Checker {
   }
 
   #isAllowed({ plan, on, details }: Gap, publishers: readonly Process[]): boolean {
-    const { processes, now } = this.#program
+    const { processes, contacts, now } = this.#program
     const sessions = this.#records.sessions.filter(
       ({ reader, process }) => reader.plan === plan && (plan.isShared || process.storage === on.storage)
     )
@@ -131,6 +131,8 @@ export class Checker {
       case 'publisher-gone':
         // A process that starts during the publisher's sleep cannot tell that from its end, and one that stops cannot wait.
         if (publishers.some((one) => one.sleptBetween(on.startedAt, on.startedAt + SPREAD_MS))) return true
+        // Nor can one that resumes a position without a path to the publisher.
+        if (plan.isLasting && publishers.every((one) => !contacts.areTogether(on, one, SPREAD_MS))) return true
         // A dead letter may be from an earlier process with the same disk.
         return (
           hasEnded ||
