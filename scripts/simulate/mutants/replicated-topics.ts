@@ -114,8 +114,8 @@ const queueGroups: readonly Mutant[] = [
     ...TOPICS,
     name: 'a queue group also gets a replicated publication from its publisher',
     file: 'src/pubsub/replicated/client/replicated-publisher.ts',
-    find: 'if (queues.length > 0)',
-    replace: 'if (false)'
+    find: "['direct', 'broadcast', 'local']",
+    replace: "['log', 'direct', 'broadcast', 'local-cursors', 'local']"
   },
   {
     ...TOPICS,
