@@ -7,7 +7,7 @@ const CHUNK_BYTES = 16_384
 export const MAX_POOLED_BYTES = CHUNK_BYTES >> 2
 /** Below this many bytes, a loop is faster than `subarray` and `set`. */
 const SHORT = 96
-/** Copying this many bytes in vain is faster than `subarray`. */
+/** Up to this offset, copying the skipped bytes too is faster than `subarray`. */
 const MAX_SKIPPED = 32
 
 const slab = new Slab(CHUNK_BYTES)

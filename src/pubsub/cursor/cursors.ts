@@ -148,7 +148,7 @@ export class Cursors {
     })
   }
 
-  /** A node that has joined has served the queue groups, so its next process owes them nothing unknown. */
+  /** Deletes the stored `unjoinedAfter` once the node has joined, because it then has a cursor for each queue group. */
   checkJoin(): void {
     if (this.#joinCheck === undefined || !this.#c.membership.isJoined) return
     this.#joinCheck.cancel()

@@ -73,7 +73,7 @@ export class QueueCursor implements LocalReader {
   #lastFinished = 0
   /** Nothing records which of the entries up to this one the group has had, so the cursor never rewinds for them. */
   #floor: number
-  /** The same for a further pattern, whose entries an earlier process may have given to the group. */
+  /** The floor of a pattern that this process adds. An earlier process may have assigned its entries under another pattern. */
   #newFloor = 0
   #savedKind: ReturnType<QueueCursorPorts['kind']>
   #advanceTimer: Timer | undefined

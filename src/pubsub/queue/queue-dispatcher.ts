@@ -72,7 +72,7 @@ interface QueueRoute {
 const TICK_MS = 500
 /** ms for which a stopping publisher lets members pull before it splits the rest among them. */
 const HANDOVER_DELAY_MS = 1_000
-/** It leaves a stored backlog to its next process once no member has finished an entry for this many ms. */
+/** A stopping publisher leaves a stored backlog to its next process once no member has finished an entry for this many ms. */
 const MAX_PULL_PAUSE_MS = 3_000
 /** Bounds the groups that other nodes' reports of vacancies can create. */
 const MAX_GROUPS = 4_096
@@ -128,6 +128,7 @@ export class QueueDispatcher implements WaySender<string> {
   /** The groups that have asked for a dispatch before the next tick, by purpose and name. */
   readonly #wakeUps = new Map<string, Timer>()
   #handoverAt: number | undefined
+  /** Set by a stop: until when members get the entries of a stored backlog, in monotonic ms. */
   #assignUntil: number | undefined
   #stopped = false
   #lostByClosing = 0
@@ -362,7 +363,7 @@ export class QueueDispatcher implements WaySender<string> {
     return Array.from(this.#queues, ([name, { group }]) => [name, group.status(this.#c.clock.monotonic())])
   }
 
-  /** Whether other nodes are working off a stored backlog. A short-lived publisher that did not wait would never be rid of it. */
+  /** Whether other nodes are working off a stored backlog. A stop waits for that, or a short script would never catch up. */
   get isServing(): boolean {
     const now = this.#c.clock.monotonic()
     return this.#active.values().some((queue) => queue.group.waiting > 0 && this.#isServed(queue, now))

@@ -14,7 +14,7 @@ interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
   readonly topics: Set<string>
   /** The peer that has passed it on, because its own members could not take it. */
   from?: string | undefined
-  /** It is sent a second time. A member that closes because of the gap must not make it return for ever. */
+  /** Set when the notice is queued again. That happens once, because a member may close in reaction to the gap. */
   isRepeat?: boolean
   /** Monotonic ms of the latest loss. */
   at: number

@@ -117,14 +117,21 @@ describe('queue groups on replicated publications', () => {
     assert.deepEqual([member.got, member.errors], [[0], []])
   })
 
-  it('tell the next member what was dropped with an expired position [slow]', async () => {
+  it('tell the next member once what was dropped with an expired position, also after a restart of the voter [slow]', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     await (await kit.subscribe(2, { queue: 'workers' })).subscription.close()
     await kit.publish([0, 1])
     await kit.mesh.advance(11 * 60_000)
+    await kit.mesh.restart(0)
+    await kit.leader()
+    await kit.mesh.advance(5_000)
+    assert.deepEqual(await collect(kit.mesh.nodes[2]!.positions.list()), [])
     const member = await kit.subscribe(2, { queue: 'workers' })
     await kit.mesh.advance(2_000)
     assert.deepEqual([member.got, gaps(member.errors)], [[], [['ERR_GAP', 'no-members', 2]]])
+    const next = await kit.subscribe(2, { queue: 'workers' })
+    await kit.mesh.advance(2_000)
+    assert.deepEqual(next.errors, [])
   })
 
   it('keep a position without members when the clock of the leader steps', async () => {

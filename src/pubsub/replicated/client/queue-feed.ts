@@ -56,7 +56,7 @@ export class QueueFeed {
   #hasCalled: boolean
   /** Set if `ready` has resolved without an answer of the leader. */
   #isLate: boolean
-  /** Set if the member starts by its age, and is older than the members of one deployment differ. */
+  /** Set if the member had long been open when the leader first answered. Members that start together report no gap. */
   #isOwed = false
 
   constructor(components: QueueFeedComponents) {

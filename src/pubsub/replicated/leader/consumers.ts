@@ -30,7 +30,7 @@ import type { QueueGroupStatus } from '../../core/queue-types.ts'
 import { memberKey } from '../../queue/core/queue-group.ts'
 import { type Consumer, consumerKey, entrySize, finishedOf } from '../core/topic-table.ts'
 import { cursorKey, encodeCursor } from '../cursors.ts'
-import { ExpiredBacklogs } from './expired-backlogs.ts'
+import { ExpiredBacklogs, isExpiredBacklog } from './expired-backlogs.ts'
 import { HeldCalls } from './held-calls.ts'
 import { MemberLeases, peerOf } from './member-leases.ts'
 import { groupOf, OWNERS, type Ownership, ownerEntries, ownershipOf, payerOf } from './position-owners.ts'
@@ -73,7 +73,7 @@ export class Consumers {
   readonly #dispatchers = new Set<SharedQueue>()
   readonly #queues = new Map<string, SharedQueue>()
   readonly #changing = new Map<string, { readonly lock: Limiter; users: number }>()
-  readonly #expired = new ExpiredBacklogs()
+  readonly #expired: ExpiredBacklogs
   readonly #released = new BoundedSet<string>(MAX_RELEASED)
   /** The members that may still work on what an earlier leader gave them. */
   readonly #inherited: Set<string>
@@ -82,6 +82,7 @@ export class Consumers {
   constructor(term: Term) {
     this.#term = term
     this.#leases = new MemberLeases(term)
+    this.#expired = new ExpiredBacklogs(term)
     this.reports = new PositionReports(term, this.#leases)
     this.#held = new HeldCalls(term.clock)
     const queues = this.#consumers.values().filter(({ queue }) => queue !== '')
@@ -320,8 +321,7 @@ export class Consumers {
     if (!consumer?.members.has(member) || this.#released.has(member))
       throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     this.#leases.renew(member, isWanted)
-    const dropped = call.acknowledges ? this.#expired.gapFor(member, consumer, this.#term.logTime()) : undefined
-    const gap = startGap ?? (call.session === 0 ? dropped : undefined)
+    const gap = startGap ?? (call.acknowledges ? this.#expired.gapFor(member, call.session === 0, consumer) : undefined)
     const reply = await this.#queueOf(consumer).pull(key, peer, call)
     return gap === undefined ? reply : { ...reply, gap }
   }
@@ -458,6 +458,7 @@ export class Consumers {
     this.#held.wake((key) => this.#isFree(key))
     for (const consumer of this.#consumers.values()) {
       const { key, queue, members } = consumer
+      if (isExpiredBacklog(consumer)) this.#expired.expire(consumer)
       if (queue === '' || this.#changing.has(key)) continue
       if (members.values().some((member) => this.#leases.hasLapsed(member)))
         this.#change(key, () => this.#detachLapsed(key)).catch(() => {})
@@ -473,10 +474,9 @@ export class Consumers {
     if (isKept && !isNeedless) return
     const messages = isNeedless ? 0 : this.reports.unfinished(consumer).lag
     this.#change(key, async () => {
-      await this.#detach({ key, member: '' }, false, true)
-      if (messages === 0) return
-      emit({ kind: 'queue-dropped', queue, reason: 'no-members', messages })
-      this.#expired.add(consumer, messages, logTime())
+      const recorded = messages > 0 ? this.#term.commit(...this.#expired.record(consumer, messages)) : undefined
+      await Promise.all([recorded, this.#detach({ key, member: '' }, false, true)])
+      if (messages > 0) emit({ kind: 'queue-dropped', queue, reason: 'no-members', messages })
     }).catch(() => {})
   }
 

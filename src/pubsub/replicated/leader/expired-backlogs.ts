@@ -1,46 +1,65 @@
-/** Remembers what the expired positions of queue groups have dropped, so that a group's next member gets a gap. */
+/**
+ * When the position of a queue group expires with a backlog, the table keeps a record of that, and the group's next member
+ * gets a gap. The record is a consumer without members or queue. Its start is that of the backlog, and its name the size.
+ */
 
-import { MAX_CONSUMERS } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Gap } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
-import { intersects } from '../../../base/core/topic-pattern.ts'
+import type { Gap, Section } from '../../../../protocols/replicated-topics/messages.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
+import type { Term } from './types.ts'
 
-interface Backlog {
-  readonly pattern: string
-  /** The position had finished the publications up to this one. */
-  readonly after: number
-  readonly messages: number
-  /** In the log's time. */
-  readonly at: number
-  /** The member that is told. Its first call may be repeated. */
-  heir?: string
-}
-
+const KEY_START = '["expired",'
 /** A group that gains a member later than this counts as a new group. */
 const EXPIRY_MS = 24 * 3_600_000
 
-/** It is not replicated, like the losses that a publisher holds for a group. */
+export function isExpiredBacklog({ key }: Consumer): boolean {
+  return key.startsWith(KEY_START)
+}
+
+function keyOf(queue: string): string {
+  return JSON.stringify(['expired', queue])
+}
+
 export class ExpiredBacklogs {
-  /** By the name of the group. */
-  readonly #backlogs = new BoundedMap<string, Backlog[]>(MAX_CONSUMERS)
+  readonly #term: Term
+  /** The member that each record was last reported to. */
+  readonly #told = new WeakMap<Consumer, string>()
 
-  add(consumer: Consumer, messages: number, now: number): void {
-    const { queue, pattern } = consumer
-    const others = this.#of(queue, now).filter((one) => one.pattern !== pattern)
-    this.#backlogs.touch(queue, [...others, { pattern, after: finishedOf(consumer), messages, at: now }])
+  constructor(term: Term) {
+    this.#term = term
   }
 
-  #of(queue: string, now: number): Backlog[] {
-    return this.#backlogs.get(queue)?.filter(({ at }) => now - at < EXPIRY_MS) ?? []
+  /** The sections that record the backlog. An earlier record of the group keeps its start and size. */
+  record(position: Consumer, messages: number): Section[] {
+    const names = { consumer: keyOf(position.queue), member: 'expiring' }
+    const fields = { name: String(messages), pattern: position.pattern, queue: '', durable: false }
+    return [
+      { kind: 'attach', ...names, ...fields, after: finishedOf(position) },
+      { kind: 'detach', ...names, forget: false }
+    ]
   }
 
-  /** A member that was only cut off brings its cursor, and the new position then has the backlog again. */
-  gapFor(member: string, { queue, pattern, start }: Consumer, now: number): Gap | undefined {
-    const backlogs = this.#of(queue, now).filter(
-      (one) => intersects(one.pattern, pattern) && (one.heir ??= member) === member
-    )
-    const messages = backlogs.reduce((sum, one) => sum + (start > one.after ? one.messages : 0), 0)
-    return messages > 0 ? { reason: 'no-members', messages } : undefined
+  /**
+   * Returns the gap for a member's first `pull`. Its next one shows that the reply has arrived, and deletes the record. So
+   * does a member that was only cut off, because its cursor gives the new position the backlog again.
+   */
+  gapFor(member: string, isFirstPull: boolean, { queue, pattern, start }: Consumer): Gap | undefined {
+    const record = this.#term.state.table.consumers.get(keyOf(queue))
+    if (record === undefined) return undefined
+    if (isFirstPull && start > record.start) {
+      this.#told.set(record, member)
+      return { reason: 'no-members', messages: Number(record.name) }
+    }
+    if (this.#told.get(record) === member || (pattern === record.pattern && start <= record.start)) this.#delete(record)
+    return undefined
+  }
+
+  /** Deletes the record if it is too old. */
+  expire(record: Consumer): void {
+    const { logTime, extend } = this.#term
+    if (logTime() - record.changedAt >= extend(EXPIRY_MS)) this.#delete(record)
+  }
+
+  #delete({ key }: Consumer): void {
+    this.#term.commit({ kind: 'detach', consumer: key, member: '', forget: true }).catch(() => {})
   }
 }

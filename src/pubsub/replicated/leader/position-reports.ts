@@ -3,6 +3,7 @@
 import type { PositionRecord, PositionsReply } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import { UnreadCounter } from '../core/unread-counter.ts'
+import { isExpiredBacklog } from './expired-backlogs.ts'
 import { type MemberLeases, peerOf } from './member-leases.ts'
 import { agentOf, lastUseOf, positionOf } from './positions.ts'
 import { isReservation } from './reservations.ts'
@@ -29,7 +30,7 @@ export class PositionReports {
   }
 
   get #positions(): IteratorObject<Consumer> {
-    return this.#term.state.table.consumers.values().filter((consumer) => !isReservation(consumer))
+    return this.#term.state.table.consumers.values().filter((one) => !isReservation(one) && !isExpiredBacklog(one))
   }
 
   /** Pages are in the order of the consumers' keys, which every leader has. */
